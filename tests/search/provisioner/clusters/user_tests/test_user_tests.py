@@ -26,7 +26,7 @@ def test_a_suite(clusters: Clusters, needs: Callable[..., None], tmp_path: Path,
     selected = "not kill"
     if provider == "docker":
         needs("dockerd", "docker", "iptables")
-        host = DockerHost(CACHE_DIR / "docker-host", NUMBER)
+        host = DockerHost(CACHE_DIR.resolve() / "docker-host", NUMBER)  # runc refuses a path with a link
         clusters.cleanup.enter_context(use_host(host))
         clusters.cleanup.enter_context(pytest.MonkeyPatch.context()).setenv("DOCKER_HOST", host.url)
         selected += " and not webhook"  # as with Docker Desktop, this host has no address in the machines' network
