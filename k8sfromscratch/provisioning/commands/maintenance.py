@@ -33,17 +33,18 @@ def reboot(arguments: argparse.Namespace) -> int:
         return selection.report_plan(arguments, cluster.plan_task(REBOOT, **options))
     names = ", ".join(arguments.nodes or cluster.machine_names)
     verb = "Update and reboot" if arguments.update else "Reboot"
-    question = f"{verb} {names}, one at a time? Their pods restart."
+    question = f"{verb} {names}? Their pods restart."
     return selection.run_confirmed(question, arguments, cluster, lambda: cluster.run_task(REBOOT, **options))
 
 
 def move_volume(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
     cluster.require_machines(*filter(None, [arguments.node]))
-    options = {"claim": arguments.claim, "node": arguments.node}
+    options = {"claim": arguments.claim, "node": arguments.node, "storage_class": arguments.storage_class}
     if arguments.dry_run:
         return selection.report_plan(arguments, cluster.plan_task(MOVE_VOLUME, **options))
-    question = f"Move the volume of {arguments.claim} to {arguments.node or 'another node'}? Its pods restart."
+    target = f"the class {arguments.storage_class}" if arguments.storage_class else arguments.node or "another node"
+    question = f"Move the volume of {arguments.claim} to {target}? Its pods restart."
     return selection.run_confirmed(question, arguments, cluster, lambda: cluster.run_on_running(MOVE_VOLUME, **options))
 
 

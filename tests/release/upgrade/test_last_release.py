@@ -1,4 +1,4 @@
-"""A cluster that the wheel of the last release has created upgrades to this commit under load, and goes back.
+"""A cluster that the wheel of the last release has created upgrades to this commit under load, and rolls back.
 
 It has add-ons that were changed by hand, a chart and volumes.
 """
