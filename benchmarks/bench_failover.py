@@ -49,7 +49,7 @@ ROWS = (
     Row("alert", "cut of a worker: the alert has arrived", "s", limit=60),
     Row("machines", "cut of a worker: the lab has all machines", "s", limit=90),
 )
-UPSTREAM_DEFAULTS = {"fast_failover": False, "controller_manager_flags": "--node-monitor-grace-period=50s"}
+UPSTREAM_DEFAULTS = {"fast_failover": False}
 
 
 def run_trials(site: Site, parts: Sequence[str], faults: Sequence[str], runs: int) -> Iterator[Figures]:

@@ -117,7 +117,7 @@ def describe_manager(machine: Machine, owner: str) -> tuple[ControllerManagerFla
         cluster_signing_cert_file=f"{PKI}/signer-ca.crt",
         cluster_signing_key_file=f"{PKI}/signer-ca.key",
         use_service_account_credentials=True,
-        node_monitor_grace_period=machine.data.node_monitor_grace_period_s,
+        node_monitor_grace_period=machine.data.node_monitor_grace_period_s or machine.settings.default_grace_period_s,
         **_build_leader_flags(machine),
     )
     # Only our apiserver checks that a user may read what these controllers read. Their roles remain after a switch.

@@ -39,7 +39,7 @@ from k8sfromscratch.provisioning.model.sections.fence import Fence
 from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS
 from k8sfromscratch.provisioning.model.sections.nodes import NodeSettings
 from k8sfromscratch.provisioning.model.sections.section import STORED, OptionalPath, Section, is_stored
-from k8sfromscratch.provisioning.model.settings import NODE_MONITOR_GRACE_PERIOD_S, ClusterSettings, check_odd
+from k8sfromscratch.provisioning.model.settings import ClusterSettings, check_odd
 from k8sfromscratch.provisioning.model.state_directory import MACHINES_VARIABLE
 
 PASSWORD_VARIABLE = "KFS_SUDO_PASSWORD"
@@ -103,8 +103,10 @@ class OwnMachines(ClusterSettings):
     masters: list[OwnMachine] = Field(min_length=1, description="an odd number of machines")
     workers: list[OwnMachine] = Field(default_factory=list, description="the other machines")
     ssh: SshValues = Field(default_factory=dict, description="SSH access to all machines")
-    node_monitor_grace_period_s: float = Field(
-        NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="time without a heartbeat after which a node is not ready"
+    node_monitor_grace_period_s: float | None = Field(
+        None,
+        gt=0,
+        description="time without a heartbeat after which a node is not ready: 40, or 50 without `fast_failover`",
     )
     timeout_factor: float = Field(
         1.0,

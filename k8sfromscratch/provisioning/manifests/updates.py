@@ -93,7 +93,7 @@ def write(api: Api, manifest: Object, *, may_replace: bool) -> Object | None:
     live = api.get(manifest)
     update = _compare(api, manifest, live) or Update("update")
     if update.is_refused:
-        advice = "Take the change back, use another name, or save the data and delete the object with kubectl"
+        advice = "Revert the change, use another name, or save the data and delete the object with kubectl"
         raise CommandFailed(f"{refer_to(api, manifest)}: {update.reason}. {advice}", code=Code.MANIFEST_IMMUTABLE)
     if update.action == "replace" and may_replace:
         delete(api, manifest)

@@ -5,8 +5,6 @@ from pathlib import Path
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from k8sfromscratch.provisioning.model.settings import NODE_MONITOR_GRACE_PERIOD_S
-
 
 class HostData(BaseModel):
     model_config = ConfigDict(frozen=True, coerce_numbers_to_str=True)
@@ -22,7 +20,7 @@ class HostData(BaseModel):
     pki_directory: Path = Field(description="`pki` in the cluster's directory")
     admin_kubeconfig: Path = Field(description="`admin.kubeconfig` in the cluster's directory")
     timeout_factor: float = Field(1, gt=0, description="1; it multiplies most time limits, for slow machines")
-    node_monitor_grace_period_s: float = Field(NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="40")
+    node_monitor_grace_period_s: float | None = Field(None, gt=0, description="40, or 50 without `fast_failover`")
     is_lab: bool = False
     shares_disk: bool = False
     lab_storage: str = ""

@@ -57,9 +57,6 @@ from k8sfromscratch.provisioning.model.sections.storage import (
 from k8sfromscratch.provisioning.model.sections.users import Users
 from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
 
-NODE_MONITOR_GRACE_PERIOD_S = 40.0
-"""Time without a heartbeat after which a node of usual speed is not ready."""
-
 
 def describe_problem(problem: Any) -> str:
     """Returns the field, if it has one, and the message of an error of pydantic."""
@@ -414,6 +411,11 @@ class ClusterSettings(ComponentFlags):
         ranges = {"ip_families", "pod_cidr", "pod_cidr_ipv6", "service_cidr", "service_cidr_ipv6"}
         return self.dump_settings() | self.model_dump(mode="json", include=ranges)
 
+    @property
+    def default_grace_period_s(self) -> float:
+        """Time without a heartbeat after which a node of usual speed is not ready. Upstream's is 50 s."""
+        return 40.0 if self.fast_failover else 50.0
+
     def build_host_data(
         self,
         name: str,
@@ -421,7 +423,7 @@ class ClusterSettings(ComponentFlags):
         directory: Path,
         *,
         timeout_factor: float = 1,
-        node_monitor_grace_period_s: float = NODE_MONITOR_GRACE_PERIOD_S,
+        node_monitor_grace_period_s: float | None = None,
         shares_disk: bool = False,
     ) -> dict[str, Any]:
         """Returns the data that each host of the cluster `name` has. The inventory adds the node's name and addresses.
@@ -439,6 +441,6 @@ class ClusterSettings(ComponentFlags):
             "pki_directory": str(directory / "pki"),
             "admin_kubeconfig": str(directory / "admin.kubeconfig"),
             "timeout_factor": timeout_factor,
-            "node_monitor_grace_period_s": node_monitor_grace_period_s,
+            "node_monitor_grace_period_s": node_monitor_grace_period_s or self.default_grace_period_s,
             "shares_disk": shares_disk,
         }

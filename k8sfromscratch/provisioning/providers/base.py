@@ -19,7 +19,6 @@ from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.model.ip_families import select_versions
-from k8sfromscratch.provisioning.model.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.providers import created, fixed_fields, keys
@@ -159,7 +158,7 @@ class Provider(ABC):
     @property
     def node_monitor_grace_period_s(self) -> float:
         """The leases of slow machines get twice as much time."""
-        return min(self.timeout_factor, 2) * NODE_MONITOR_GRACE_PERIOD_S
+        return min(self.timeout_factor, 2) * self.spec.default_grace_period_s
 
     @property
     def directory(self) -> Path:

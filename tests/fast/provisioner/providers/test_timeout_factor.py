@@ -17,3 +17,8 @@ def test_the_setting_replaces_the_providers_default(
     spec = ClusterSpec.model_validate({"provider": provider, "timeout_factor": setting})
     data = provider_for(spec, state_directory).build_host_data()
     assert (data["timeout_factor"], data["node_monitor_grace_period_s"]) == (factor, grace_s)
+
+
+def test_without_fast_failover_a_node_has_upstreams_time(state_directory: StateDirectory) -> None:
+    spec = ClusterSpec.model_validate({"provider": "nspawn", "fast_failover": False})
+    assert provider_for(spec, state_directory).build_host_data()["node_monitor_grace_period_s"] == 50
