@@ -112,6 +112,8 @@ class Code(Enum):
     NO_EARLIER_VERSION = "A machine has no earlier version to which a rollback could return."
     CHANGED_SINCE_UPGRADE = "A rollback would lose settings that have changed since the upgrade."
     REBOOT_FAILED = "A machine has not completed its reboot or its change of size."
+    WORKER_LEFT_OUT = "A worker is down, hangs or cannot write to its disk, so the command has continued without it."
+    TOO_MANY_FAILED = "More workers have failed than `max_failed_workers` allows, or the change may be the cause."
 
     # Backups and restores
     BACKUP_KEY_MISSING = "The command needs a key or a passphrase for the backup."
@@ -126,6 +128,7 @@ class Code(Enum):
 
     # Local volumes
     VOLUME_AT_RISK = "The data of a volume would be lost, and the user has not agreed."
+    SHARED_STORAGE_FAILED = "A machine cannot use the shared storage, or does not see what another one writes to it."
     VOLUME_NOT_FOUND = "No node keeps a deleted volume of this name."
     VOLUME_IN_USE = "A pod still uses a volume after its eviction."
     VOLUME_HAS_NO_NODE = "No node suits a volume and its pods."
@@ -181,6 +184,7 @@ REMEDIES = {
     Code.EARLIER_FAILURES: _AFTER_DIAGNOSIS,
     Code.SERVICE_UNHEALTHY: "correct the problem that the causes or the log above name, then run the command again",
     Code.WORKLOADS_MISSING: "follow the advice above",
+    Code.WORKER_LEFT_OUT: "check the machine's console and its disk, and start it. Then repeat the command",
     Code.UNREACHABLE: "check the machine's console and its SSH server, then run the command again",
 }
 """What to do after a failed run. The messages of the other codes contain all their advice."""

@@ -88,7 +88,7 @@ def _add_deployment(group: Any) -> None:
     check = _add(group, "check", "check.check:run", summary, add_cluster, add_report_formats, _allow_processes)
     check.add_argument("--test-alert", action="store_true", help="also send an alert to the receivers of `alerts`")
 
-    summary = "drain and reboot one machine at a time"
+    summary = "drain and reboot the machines in safe batches"
     reboot = _add(group, "reboot", "maintenance:reboot", summary, add_cluster, _add_yes, _add_json, _add_nodes)
     reboot.add_argument("--update", action="store_true", help="install the system's updates before each reboot")
     _add_dry_run(reboot)
@@ -124,6 +124,13 @@ def _add_volume(parser: Parser) -> None:
     move = _add(actions, "move", "maintenance:move_volume", summary, add_cluster, _add_yes, _add_json)
     move.add_argument("claim", metavar="CLAIM", help="NAMESPACE/NAME, or the name of a claim in the namespace default")
     move.add_argument("node", nargs="?", default="", metavar="NODE", help="default: the suitable node with most room")
+    move.add_argument(
+        "--class",
+        dest="storage_class",
+        choices=("shared", "local-path"),
+        default="",
+        help="move it to this class instead",
+    )
     _add_dry_run(move)
 
     module = "backups.deleted_volumes"

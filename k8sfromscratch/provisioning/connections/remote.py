@@ -26,6 +26,7 @@ from k8sfromscratch.provisioning.connections.diagnosis_calls import DiagnosisCal
 from k8sfromscratch.provisioning.connections.installation import Installation, Installed
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
 from k8sfromscratch.provisioning.connections.proc_net import PRINT_TABLES
+from k8sfromscratch.provisioning.connections.shared_calls import SharedCalls
 from k8sfromscratch.provisioning.connections.shell import (
     Presence,
     Result,
@@ -48,6 +49,8 @@ DIAGNOSTIC_PART = r"(?m)^@@@ ((?:\w[\w.-]*/)*\w[\w.-]*)$([^@]*)"
 """Its name becomes a path in an archive, and must not lead out of the machine's folder."""
 RESET_S = 900
 RESPONSE_S = 14
+DISK_S = 30
+"""A machine under heavy load must not count as failed."""
 UPDATE_S = 7200
 
 
@@ -59,7 +62,7 @@ class Check(NamedTuple):
     timeout_s: int = 60
 
 
-class Remote(ContainerCalls, DiagnosisCalls, VolumeCalls):
+class Remote(ContainerCalls, DiagnosisCalls, SharedCalls, VolumeCalls):
     def __init__(self, shell: Shell) -> None:
         self._shell = shell
         self._timeout_factor = shell.timeout_factor
@@ -77,6 +80,10 @@ class Remote(ContainerCalls, DiagnosisCalls, VolumeCalls):
     def require_response(self) -> None:
         """Raises Unreachable if the machine is down or hangs. All later calls then fail at once."""
         self._run_briefly("true")
+
+    def require_writable(self) -> None:
+        """Raises StepFailed if the machine is down, or if its disk hangs, is full or is read-only."""
+        self._shell.run_step("test_disk", timeout_s=DISK_S)
 
     def _run_briefly(self, command: str) -> Result:
         try:

@@ -46,12 +46,16 @@ from k8sfromscratch.provisioning.model.sections.manifests import Sources
 from k8sfromscratch.provisioning.model.sections.nodes import Labels, NodeSettings, Taints
 from k8sfromscratch.provisioning.model.sections.programs import Programs
 from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, FROM_YAML
-from k8sfromscratch.provisioning.model.sections.storage import FROM_SWITCH, Backups, ExternalEtcd
+from k8sfromscratch.provisioning.model.sections.shares import Share
+from k8sfromscratch.provisioning.model.sections.storage import (
+    FROM_EXPORT,
+    FROM_SWITCH,
+    Backups,
+    ExternalEtcd,
+    SharedStorage,
+)
 from k8sfromscratch.provisioning.model.sections.users import Users
 from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
-
-NODE_MONITOR_GRACE_PERIOD_S = 40.0
-"""Time without a heartbeat after which a node of usual speed is not ready."""
 
 
 def describe_problem(problem: Any) -> str:
@@ -215,6 +219,15 @@ class ClusterSettings(ComponentFlags):
         description="nodes ping each other, so that traffic and Deployments leave a dead machine within seconds; if"
         " false, upstream's times apply",
     )
+    max_batch_size: Share = Field(
+        "50%",
+        description="number or percentage of the workers that may restart or reboot together, if their workloads allow"
+        " it; a batch has at least one",
+    )
+    max_failed_workers: Share = Field(
+        "10%",
+        description="number or percentage of the workers (rounded up) that may die or hang before a rollout stops",
+    )
     shutdown_grace_s: float = Field(
         0.0,
         ge=0,
@@ -260,6 +273,11 @@ class ClusterSettings(ComponentFlags):
         None,
         description="scheduled backups: true, false, or `recipients`, `schedule`, `keep`, `keep_daily`, `destination` and `s3`."
         " By default, only labs have none.",
+    )
+    shared_storage: Annotated[SharedStorage | None, FROM_EXPORT] = Field(
+        None,
+        description="storage of the class `shared`: an NFS export as SERVER:/PATH, or a directory that all machines share."
+        " Labs of containers have their own.",
     )
     external_etcd: Annotated[ExternalEtcd | None, FROM_YAML] = Field(
         None, description="your own etcd cluster instead of ours: `endpoints`, `ca_file`, `cert_file`, `key_file`"
@@ -393,6 +411,11 @@ class ClusterSettings(ComponentFlags):
         ranges = {"ip_families", "pod_cidr", "pod_cidr_ipv6", "service_cidr", "service_cidr_ipv6"}
         return self.dump_settings() | self.model_dump(mode="json", include=ranges)
 
+    @property
+    def default_grace_period_s(self) -> float:
+        """Time without a heartbeat after which a node of usual speed is not ready. Upstream's is 50 s."""
+        return 40.0 if self.fast_failover else 50.0
+
     def build_host_data(
         self,
         name: str,
@@ -400,7 +423,7 @@ class ClusterSettings(ComponentFlags):
         directory: Path,
         *,
         timeout_factor: float = 1,
-        node_monitor_grace_period_s: float = NODE_MONITOR_GRACE_PERIOD_S,
+        node_monitor_grace_period_s: float | None = None,
         shares_disk: bool = False,
     ) -> dict[str, Any]:
         """Returns the data that each host of the cluster `name` has. The inventory adds the node's name and addresses.
@@ -418,6 +441,6 @@ class ClusterSettings(ComponentFlags):
             "pki_directory": str(directory / "pki"),
             "admin_kubeconfig": str(directory / "admin.kubeconfig"),
             "timeout_factor": timeout_factor,
-            "node_monitor_grace_period_s": node_monitor_grace_period_s,
+            "node_monitor_grace_period_s": node_monitor_grace_period_s or self.default_grace_period_s,
             "shares_disk": shares_disk,
         }

@@ -19,7 +19,6 @@ from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.model.ip_families import select_versions
-from k8sfromscratch.provisioning.model.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.providers import created, fixed_fields, keys
@@ -32,6 +31,8 @@ from k8sfromscratch.provisioning.shell import require_programs
 RESPONSE_S = 6
 """Time limit for SSH on a machine that has booted earlier. The provider's `timeout_factor` multiplies it."""
 SSH_POLL_S = 0.05
+LAB_STORAGE = "/mnt/volumes"
+"""The default of `shared_storage` in a lab of containers."""
 CONTROL_PLANE_WEIGHT = 8
 """Processor weight of a master compared with a worker on a busy host. With equal weights, etcd and the apiserver would
 be too slow to renew the leases of controllers, scheduler and nodes.
@@ -137,6 +138,8 @@ class Provider(ABC):
     """The programs that this host needs, and the Debian package of each."""
     default_timeout_factor: ClassVar[int] = 6
     """Virtual machines may run without KVM and are then ten times slower."""
+    shares_kernel: ClassVar[bool] = False
+    """Whether the machines are containers."""
 
     def __init__(
         self, spec: ClusterSpec, state_directory: StateDirectory, variables: Mapping[str, str] = os.environ
@@ -155,7 +158,7 @@ class Provider(ABC):
     @property
     def node_monitor_grace_period_s(self) -> float:
         """The leases of slow machines get twice as much time."""
-        return min(self.timeout_factor, 2) * NODE_MONITOR_GRACE_PERIOD_S
+        return min(self.timeout_factor, 2) * self.spec.default_grace_period_s
 
     @property
     def directory(self) -> Path:
@@ -175,7 +178,16 @@ class Provider(ABC):
             timeout_factor=self.timeout_factor,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
             shares_disk=self.shares_disk(),
-        ) | {"is_lab": True, "published_api_ports": self.get_api_ports(), "host_addresses": self.list_host_addresses()}
+        ) | {
+            "is_lab": True,
+            "published_api_ports": self.get_api_ports(),
+            "host_addresses": self.list_host_addresses(),
+            "lab_storage": LAB_STORAGE if self.has_shared_storage() else "",
+        }
+
+    def has_shared_storage(self) -> bool:
+        """Returns whether all machines have, or will have, one file system at `LAB_STORAGE`."""
+        return False
 
     def list_host_addresses(self) -> list[str]:
         """Returns the addresses at which pods reach this host, one of each IP family."""
@@ -381,6 +393,19 @@ class Provider(ABC):
     def is_suspended(self, name: str) -> bool:
         """Returns whether the machine is paused or saved with the commands of its engine."""
         return False
+
+    @abstractmethod
+    def pause(self, machine: MachineSpec) -> None:
+        """Halts the programs of a running machine until `resume`. It keeps its memory."""
+
+    def resume(self, machine: MachineSpec) -> None:
+        """Lets a paused machine continue with the present time. Leaves any other machine as it is."""
+        if self.is_suspended(machine.name):
+            self.ensure(machine)
+
+    def name_cable(self, name: str) -> str | None:
+        """Returns the machine's port on a bridge whose packets this process can filter, if it has one."""
+        return None
 
     @abstractmethod
     def remove(self, name: str) -> None:

@@ -19,7 +19,7 @@ def kill(site: Site, command: Command) -> Iterator[str]:
 
 
 def interrupt(site: Site, command: Command) -> Iterator[str]:
-    """Kills the command after each change, and lets each call N = 1, 2, … fail. It then continues, and may go back."""
+    """Kills the command after each change, and lets each call N = 1, 2, … fail. It then continues, and may roll back."""
     start = site.save()
     states = _list_killed(site, command, with_roles=True)
     for number in range(1, len(site.network.calls) + 1):

@@ -37,6 +37,12 @@ def test_the_secret_of_an_operator_returns_before_its_owner():
     ]
 
 
+@pytest.mark.parametrize("kind", ["CronJob", "Job"])
+def test_the_jobs_of_a_copy_are_suspended(kind):
+    saved = build(kind, spec={"suspend": False, "template": {"metadata": {}}})
+    assert [select_objects([saved], name)[0]["spec"]["suspend"] for name in ("shop", "copy")] == [False, True]
+
+
 def test_only_endpoints_that_a_user_has_written_return():
     services = [build("Service", "auto", spec={"selector": {"a": "b"}}), build("Service", "manual", spec={})]
     found = select_objects([*services, build("Endpoints", "auto"), build("Endpoints", "manual")], "shop")
@@ -52,7 +58,7 @@ def test_a_copy_gives_its_rights_to_its_own_accounts():
 def test_a_volume_satisfies_the_claim_that_waits():
     spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": "a", "persistentVolumeReclaimPolicy": "Delete"}
     waiting = build("PersistentVolumeClaim", spec=spec | {"resources": {"requests": {"storage": "5Gi"}}})
-    volume = build_volume("v", "n", "/volumes", "shop/db", {"spec": spec | {"capacity": {"storage": "1Gi"}}}, waiting)
+    volume = build_volume("v", "n", "shop/db", {"spec": spec | {"capacity": {"storage": "1Gi"}}}, waiting)
     assert volume["spec"]["capacity"] == {"storage": "5Gi"}
     assert "uid" not in volume["spec"]["claimRef"]
     assert build_claim("shop/db", volume)["spec"]["volumeName"] == "v"

@@ -1,4 +1,4 @@
-"""The machine tool switches a machine's code and units, and goes back. Tests with a lab run it with systemd."""
+"""The machine tool switches a machine's code and units, and rolls back. Tests with a lab run it with systemd."""
 
 import os
 from contextlib import suppress
@@ -67,7 +67,7 @@ def assert_old(tree: FolderMachine) -> None:
     assert tree.read(f"{VENV}/{PACKAGE}/code.py") == "the code of p1"
     assert tree.read(f"{UNITS}/a.service") == tree.read(f"{UNITS}/b.service") == unit("old")
     assert tree.read(CONFIG) == "old" and (tree / CONFIG).stat().st_mode & 0o777 == 0o640
-    assert tree.read(KEY) == "new", "keys never go back"
+    assert tree.read(KEY) == "new", "keys never roll back"
 
 
 def test_two_failed_attempts_go_back_to_the_last_healthy_state(tree: FolderMachine) -> None:
