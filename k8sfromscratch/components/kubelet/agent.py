@@ -186,7 +186,7 @@ class _Kubelet:
             options.local_volumes, thresholds, expansion, self._events, self._env, makes_images=options.sized_volumes
         )
 
-    def _make_shared_volumes(self) -> tuple[SharedStorage, SharedVolumes] | tuple[None, None]:
+    def _make_shared_volumes(self) -> tuple[SharedStorage | None, SharedVolumes | None]:
         options = self._options
         if options.local_volumes is None:
             return None, None

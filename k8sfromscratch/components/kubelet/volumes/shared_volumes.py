@@ -50,7 +50,7 @@ class SharedVolumes:
 
     def _list_links(self, uid: str, kind: str) -> list[Path]:
         """It follows none of them."""
-        links = []
+        links: list[Path] = []
         for folder in self._pods.glob(f"{uid}/{kind}"):
             with suppress(FileNotFoundError):
                 links += folder.iterdir()
@@ -59,7 +59,7 @@ class SharedVolumes:
     async def set_up(self, pod: Object, persistent: Object) -> Path:
         """Can be repeated. Raises OSError, MountFailure, ApiError and TransportError."""
         name = key_of(persistent)
-        link = self._pods / pod["metadata"]["uid"] / (_ATTACHED if is_exclusive(persistent) else _SHARED) / name
+        link: Path = self._pods / pod["metadata"]["uid"] / (_ATTACHED if is_exclusive(persistent) else _SHARED) / name
         await self._storage.require()
         if not is_exclusive(persistent):
             await self._link(pod, persistent, link)

@@ -59,7 +59,7 @@ def test_hosts_have_all_data_that_those_of_the_lab_have(tmp_path: Path) -> None:
     names = {name for name, value in lab.items() if not name.startswith("_") and isinstance(value, (str, int, float))}
     own = loaded(tmp_path)
     ((_, data),) = own.hosts(own.masters, {})
-    assert len(names) > 8 and names - data.keys() == {"is_lab", "lab_record", "cluster_file"}
+    assert len(names) > 8 and names - data.keys() == {"is_lab", "lab_record", "lab_storage", "cluster_file"}
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,7 @@ def run(command: str) -> int:
     [
         ("rollback", "rollback", {}),
         ("reboot m --update", "reboot", {"nodes": ["m"], "update": True}),
-        ("volume move data", "move_volume", {"claim": "data", "node": ""}),
+        ("volume move data", "move_volume", {"claim": "data", "node": "", "storage_class": ""}),
         ("volume erase data", "erase_volume", {"volume": "data"}),
         ("destroy", "reset", {}),
     ],

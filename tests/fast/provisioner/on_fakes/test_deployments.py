@@ -50,7 +50,14 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
     start = ["Base | Remember the original state", "base", "pki", "etcd", "etcd | Members", "etcd | Room for writes"]
     start += ["control_plane", "api_address", "Members | Replaced nodes"]
     nodes = ["registry", "runtime", "node", "log_collector", "Rollout | Restart one machine at a time"]
-    end = ["renewal", "backup", "Restore | The files of volumes", "Checks | The add-ons' pods are available", "checks"]
+    end = [
+        "renewal",
+        "backup",
+        "Storage | The machines share their files",
+        "Restore | The files of volumes",
+        "Checks | The add-ons' pods are available",
+        "checks",
+    ]
     end += ["Rollout | The cluster is healthy", "Resize | One machine at a time"]
     end += ["Members | Volumes of machines that leave", "Members | Machines that leave", apply_manifests.title]
     end += [
