@@ -16,7 +16,7 @@ import yaml
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.machine_tool.layout import CTR, PYTHON
 from k8sfromscratch.machine_tool.waiting import repeat
-from k8sfromscratch.provisioning.providers.nspawn.faults import Faults
+from k8sfromscratch.provisioning.providers.faults import Faults
 from k8sfromscratch.provisioning.providers.nspawn.provider import SHARED_INSIDE
 from tests.support.applications.application import EXAMPLES
 from tests.support.applications.images import find_reference, save_image
@@ -109,10 +109,11 @@ class Site:
         self._master = next(master for master in MASTERS if master != machine)
         faults = Faults(self._provider)
         with ExitStack() as undo:
-            undo.callback(self._boot, machine)
+            undo.callback(self._boot, machine)  # `watch` may have cut its power
             began_s = time.time()
             if fault == "cut":
-                self._provider.stop(self._provider.spec.machine(machine), power_off=True)
+                undo.enter_context(faults.cut_power(machine))
+                undo.callback(self._boot, machine)  # the end of the fault would not prepare it for upstream's kubelet
             else:
                 undo.enter_context(faults.pause(machine) if fault == "pause" else faults.partition(machine))
             yield began_s

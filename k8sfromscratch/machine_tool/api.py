@@ -6,11 +6,12 @@ import base64
 import contextlib
 import http.client
 import json
+import os
 import tempfile
 import time
 import urllib.parse
 import weakref
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -42,8 +43,13 @@ class Reader(Protocol):
 class Api:
     """A client for the first cluster of a kubeconfig with a client certificate or a token."""
 
-    def __init__(self, kubeconfig: Path, timeout_s: float = ANSWER_S, *, host: str = "", url: str = "") -> None:
-        """`url` replaces the kubeconfig's server, and `host` only its address."""
+    def __init__(
+        self, kubeconfig: Path, timeout_s: float = ANSWER_S, *, host: str = "", url: str = "", person: str = ""
+    ) -> None:
+        """`url` replaces the kubeconfig's server, and `host` only its address.
+
+        The super-administrator can impersonate a `person` with its own rights. The audit log then has both names.
+        """
         (config,) = read_manifests(kubeconfig.read_text())
         cluster = config["clusters"][0]["cluster"]
         user = config["users"][0]["user"]
@@ -55,6 +61,8 @@ class Api:
                 pair.write(_decode(user["client-certificate-data"]) + _decode(user["client-key-data"]))
                 pair.flush()
                 tls.load_cert_chain(pair.name)
+        if person:
+            self._headers |= {"Impersonate-User": person, "Impersonate-Group": "system:masters"}
         # Unlike urllib, this ignores the machine's HTTP proxy, which does not reach the cluster.
         self._connection = http.client.HTTPSConnection(
             host or str(server.hostname), server.port, timeout=timeout_s, context=tls
@@ -63,6 +71,7 @@ class Api:
         self._prefix = server.path.rstrip("/")
         self._answered_s = 0.0
         self._plurals: dict[tuple[str, str], tuple[str, bool]] = {}
+        self._discovered: set[str] | None = None
 
     def request(self, method: str, path: str, body: Any = None, content_type: str = "") -> Any:
         """Returns the parsed JSON of the response, or None for 404. A PATCH is a merge patch by default.
@@ -150,15 +159,27 @@ class Api:
         version = manifest["apiVersion"]
         kind = manifest["kind"]
         root = f"/apis/{version}" if "/" in version else f"/api/{version}"
-        if (version, kind) not in self._plurals:
+        if (version, kind) not in self._plurals and version not in (self._discovered or ()):
             for resource in (self.request("GET", root) or {"resources": []})["resources"]:
                 if "/" not in resource["name"]:
                     self._plurals[version, resource["kind"]] = resource["name"], resource["namespaced"]
+            if self._discovered is not None:
+                self._discovered.add(version)
         if (version, kind) not in self._plurals:
             return None
         plural, namespaced = self._plurals[version, kind]
         namespace = f"/namespaces/{manifest['metadata'].get('namespace', 'default')}" if namespaced else ""
         return f"{root}{namespace}/{plural}"
+
+    @contextlib.contextmanager
+    def discovering_once(self) -> Iterator[None]:
+        """In the block, an unknown kind costs one request, and not one for each of its objects."""
+        outer = self._discovered
+        self._discovered = set() if outer is None else outer
+        try:
+            yield
+        finally:
+            self._discovered = outer
 
     def locate(self, manifest: Mapping[str, Any]) -> str | None:
         """Returns the path of the object, or None if the apiserver does not serve its kind."""
@@ -182,7 +203,8 @@ class Api:
 
 def connect(timeout_s: float = ANSWER_S) -> Api:
     """Returns a client of this master's apiserver. The loopback address also works after the machine's has changed."""
-    return Api(Path(layout.SUPER_ADMINISTRATOR), timeout_s, host="127.0.0.1")
+    person = os.environ.get(layout.PERSON_VARIABLE, "")
+    return Api(Path(layout.SUPER_ADMINISTRATOR), timeout_s, host="127.0.0.1", person=person)
 
 
 def read_manifests(text: str) -> list[Object]:

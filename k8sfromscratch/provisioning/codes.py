@@ -70,6 +70,12 @@ class Code(Enum):
     KEYS_DAMAGED = "A file in the directory of the keys is damaged or cannot be accessed."
     ROTATION_BLOCKED = "The next stage of a key rotation would lock out a machine or a pod."
 
+    # Teams
+    OUTDATED_FILE = "The checkout or the cluster file is not based on the last deployment, and could undo it."
+    PLAN_OUTDATED = "The files, the cluster or the release have changed since `plan --out` has saved the plan."
+    UNKNOWN_USER = "The last deployment from this computer had no such name in `users`."
+    USER_NOT_ADMIN = "The control host has the name of a user that has left, or does not administer the cluster."
+
     # etcd and its members
     NO_QUORUM = "etcd does not respond, or has no quorum."
     QUORUM_AT_RISK = "A restart or a removal would end etcd's quorum."
@@ -106,6 +112,8 @@ class Code(Enum):
     NO_EARLIER_VERSION = "A machine has no earlier version to which a rollback could return."
     CHANGED_SINCE_UPGRADE = "A rollback would lose settings that have changed since the upgrade."
     REBOOT_FAILED = "A machine has not completed its reboot or its change of size."
+    WORKER_LEFT_OUT = "A worker is down, hangs or cannot write to its disk, so the command has continued without it."
+    TOO_MANY_FAILED = "More workers have failed than `max_failed_workers` allows, or the change may be the cause."
 
     # Backups and restores
     BACKUP_KEY_MISSING = "The command needs a key or a passphrase for the backup."
@@ -144,6 +152,8 @@ class Code(Enum):
 
     # The cluster file, and the state on the control host
     FILE_MISSING = "The command finds no cluster file."
+    DECRYPTION_FAILED = "sops is missing, has no key for an encrypted file, or finds that the file was changed."
+    TERRAFORM_FAILED = "Terraform or OpenTofu is missing, or its output does not contain the machines."
     VARIABLE_MISSPELLED = "The name of a variable is almost that of an override, but has no effect."
     OTHER_FILE = "The cluster was last applied from another file."
     NAME_TAKEN = "The name belongs to another cluster, lab or context on the control host."
@@ -174,6 +184,7 @@ REMEDIES = {
     Code.EARLIER_FAILURES: _AFTER_DIAGNOSIS,
     Code.SERVICE_UNHEALTHY: "correct the problem that the causes or the log above name, then run the command again",
     Code.WORKLOADS_MISSING: "follow the advice above",
+    Code.WORKER_LEFT_OUT: "check the machine's console and its disk, and start it. Then repeat the command",
     Code.UNREACHABLE: "check the machine's console and its SSH server, then run the command again",
 }
 """What to do after a failed run. The messages of the other codes contain all their advice."""

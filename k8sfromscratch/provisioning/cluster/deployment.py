@@ -26,6 +26,7 @@ from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bundle
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
+from k8sfromscratch.provisioning.cluster.control_host import build_default_name, find_own_name
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.pki import Pki
@@ -41,10 +42,11 @@ from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.decisions.containerd_places import Containerd
+from k8sfromscratch.provisioning.model.decisions.people import choose_unused_name
 from k8sfromscratch.provisioning.model.decisions.reserves import MASTER_MIN_MIB, TINY_THRESHOLD_MIB
 from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, KUBELET, Release
 from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES
-from k8sfromscratch.provisioning.model.decisions.workloads import Record
+from k8sfromscratch.provisioning.model.decisions.workloads import Places, Record
 from k8sfromscratch.provisioning.model.host_data import HostData, Node
 from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS, merge_flags, read_flags
 from k8sfromscratch.provisioning.model.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
@@ -73,7 +75,7 @@ class Pending:
     """Units that an interrupted deployment has restarted, perhaps without success."""
     checks: list[Check] = field(default_factory=list)
     failed_before: frozenset[Check] = frozenset()
-    """The checks that have failed before the first restart. The deployment does not go back because of them."""
+    """The checks that have failed before the first restart. The deployment does not roll back because of them."""
 
     @property
     def has_work(self) -> bool:
@@ -96,6 +98,8 @@ class Machine(Node):
         self.pending = Pending()
         self.problems: list[str] = []
         """The requirements that it does not meet. Only a dry run and the checks before a restore continue with any."""
+        self.loss = ""
+        """Why a procedure continues without this worker (`losses`)."""
         self.unchecked: list[Check] = []
         """The checks of services that this run has started, and has not waited for yet."""
         self.is_moving = False
@@ -112,7 +116,12 @@ class Machine(Node):
 
     @property
     def is_active(self) -> bool:
-        return self.remote.presence is Presence.ACTIVE
+        return self.remote.presence is Presence.ACTIVE and not self.loss
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether it is a worker that has failed in this run, in a role or in a procedure."""
+        return not self.is_master and (bool(self.loss) or self.remote.presence is Presence.FAILED)
 
     @property
     def is_unreachable(self) -> bool:
@@ -341,16 +350,21 @@ class Deployment:
     """False while pyinfra prepares the operations, which is all that a dry run does."""
     has_changed: bool = False
     """False as long as it is certain that the machines are as they were before this run."""
+    inventory_file: Path | None = None
     machines: list[Machine] = field(default_factory=list)
     report: Report = field(default_factory=Report)
     irreversible_steps: list[str] = field(default_factory=list)
-    """Completed changes of etcd's members and of nodes, which going back does not undo."""
+    """Completed changes of etcd's members and of nodes, which rolling back does not undo."""
     broken_addons: frozenset[str] = frozenset()
     """The workloads that were not available before the first restart."""
     old_failures: list[str] = field(default_factory=list)
     """What has failed before the restarts and after them. The last step reports it."""
     disrupted: Record = field(default_factory=dict)
     """How ready the workloads were before this run disturbed them."""
+    places: Places = field(default_factory=dict)
+    """Where the ready pods of these workloads have been."""
+    restarted: list[Machine] = field(default_factory=list)
+    """The machines on which the rollout has begun to restart services."""
     _results: dict[Hashable, tuple[Semaphore, list[Any]]] = field(default_factory=dict)
 
     @property
@@ -363,6 +377,10 @@ class Deployment:
         return sorted(
             (machine for machine in self.machines if machine.is_active), key=lambda machine: not machine.is_master
         )
+
+    @property
+    def lost(self) -> list[Machine]:
+        return [machine for machine in self.machines if machine.is_lost]
 
     @property
     def active_masters(self) -> list[Master]:
@@ -406,8 +424,13 @@ class Deployment:
         return KeyStore(self.data.pki_directory, self.report, "copy" if self.is_dry else "real")
 
     @cached_property
+    def user(self) -> str:
+        """The name of this control host in the history and in its kubeconfig."""
+        return find_own_name(self.data) or choose_unused_name(build_default_name(), self.key_store.read_people())
+
+    @cached_property
     def pki(self) -> Pki:
-        return Pki(self.key_store, self.data, self.settings, self.machines)
+        return Pki(self.key_store, self.data, self.settings, self.machines, lambda: self.user)
 
     @property
     def is_rolling(self) -> bool:
@@ -446,7 +469,7 @@ class Procedure:
     """A step for several machines. `operations.procedure` places it in a deploy. All parts raise ProvisioningError or OSError."""
 
     title: str
-    """The phase and the step, as the progress shows them: `Rollout | Restart one machine at a time`."""
+    """The phase and the step, as the progress shows them: `Rollout | Restart the services`."""
     run: Callable[[Deployment], None] | None = None
     """Does the step once, when all machines have finished the earlier operations. A dry run leaves it out."""
     plan: Callable[[Machine], Iterable[Change]] = lambda machine: ()
@@ -457,6 +480,8 @@ class Procedure:
     """True if `run` is left out when `plan` has found no change."""
     hook: str = ""
     """Its name in the setting `hooks`."""
+    describe: Callable[[Deployment], None] | None = None
+    """Adds notes about all machines to the plan of a dry run, when the changes of each are known."""
 
 
 def once(function: Callable[[Deployment], T]) -> Callable[[Deployment], T]:

@@ -30,6 +30,7 @@ NOT_CONFIRMED = 3
 INTERRUPTED = 130
 HAS_CHANGES = 4
 """Exit code of `plan --exit-code`."""
+CONSENTS = ("discard_volumes", "skip_unreachable", "allow_downgrade", "allow_outdated")
 
 
 def read_bundle(arguments: argparse.Namespace, cluster: "ManagedCluster") -> dict[str, Any]:
@@ -48,8 +49,7 @@ def read_bundle(arguments: argparse.Namespace, cluster: "ManagedCluster") -> dic
 
 def read_consents(arguments: argparse.Namespace) -> dict[str, Any]:
     """Returns the host data for the options with which the user accepts a risk."""
-    names = ("discard_volumes", "skip_unreachable", "allow_downgrade")
-    return {name: True for name in names if getattr(arguments, name, False)}
+    return {name: True for name in CONSENTS if getattr(arguments, name, False)}
 
 
 def print_json(value: Any) -> None:
@@ -126,7 +126,7 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> "Manag
     if arguments.name is None:
         source, state_directory = sources.find_by_path(arguments.file, is_existing=as_applied)
     else:
-        source, state_directory = sources.find_by_name(arguments.name)
+        source, state_directory = sources.find_by_name(arguments.name, is_existing=as_applied)
     if state_directory.is_in_default_place:
         refuse_process(state_directory.path.name)
     require_provisioner()

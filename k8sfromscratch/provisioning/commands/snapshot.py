@@ -7,7 +7,7 @@ from pathlib import Path
 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
-from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.errors import InputUnavailable, ProvisioningError
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import SNAPSHOTS_DIR
@@ -29,6 +29,8 @@ def save(arguments: argparse.Namespace) -> int:
             " its objects",
             code=Code.WRONG_KIND_OF_CLUSTER,
         )
+    if cluster.source.locked:
+        raise InputUnavailable(cluster.source.locked)
     check_name(name := arguments.snapshot)
     cluster.provider.get_store()
     provider, _ = find_machines(cluster, ())
@@ -86,11 +88,12 @@ def _write_applied_file(
     snapshot: Snapshot, spec: ClusterSpec, source: ClusterFile | None, state_directory: Path
 ) -> None:
     """Writes the copy of the last applied file: the snapshot's file, with the settings that belong to this host."""
-    values = move_counts(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE, is_copy=True).values)
+    saved = ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE, is_copy=True)
+    values = move_counts(saved.values)
     values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
     values |= spec.model_dump(mode="json", include={"pools"}, exclude_defaults=True)
     target = source or ClusterFile(selection.find_default_file())
-    target.save(state_directory / selection.FILE_NAME, values)
+    target.adopt_secrets(saved).save(state_directory / selection.FILE_NAME, values)
 
 
 def export(arguments: argparse.Namespace) -> int:
@@ -154,7 +157,7 @@ def _find_cluster(arguments: argparse.Namespace, default: str) -> tuple[str, Sta
     name = loader.read_name(ClusterFile(Path("--name"), values={"name": arguments.name or default}))
     if name not in sources.list_names():
         return name, StateDirectory.find(name), None
-    source, state_directory = sources.find_by_name(name)
+    source, state_directory = sources.find_by_name(name, is_existing=True)
     return name, state_directory, source
 
 

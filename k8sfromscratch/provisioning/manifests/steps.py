@@ -12,12 +12,14 @@ deployment has seen ready. The next one waits for all others: those that it chan
 """
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import astuple, dataclass, replace
 from functools import partial
+from itertools import groupby
 from pathlib import Path
 
-from k8sfromscratch.api.objects import annotations_of, spec_of
+from k8sfromscratch.api.objects import annotations_of, is_deleting, spec_of
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.apply import apply, retry_conflicts
 from k8sfromscratch.machine_tool.errors import ApiFailure
@@ -25,7 +27,8 @@ from k8sfromscratch.machine_tool.nodes import MANIFESTS_RECORD
 from k8sfromscratch.machine_tool.waiting import repeat, wait_until
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
-from k8sfromscratch.provisioning.manifests import releases, updates, waiting
+from k8sfromscratch.provisioning.manifests import bulk, releases, updates, waiting
+from k8sfromscratch.provisioning.manifests.chart_values import check_values
 from k8sfromscratch.provisioning.manifests.objects import (
     DEFINITION,
     MANAGER,
@@ -66,9 +69,11 @@ def list_contents(api: Api | None, sources: Sequence[Source]) -> list[Reference]
     for source in sources:
         try:
             if source.chart:
+                check_values(source)
                 references = [releases.refer_to_release(source)]
             else:
-                references = [refer_to(api, manifest) for manifest in read_source(source)]
+                with api.discovering_once() if api else nullcontext():
+                    references = [refer_to(api, manifest) for manifest in read_source(source)]
         except ProvisioningError as error:
             raise CommandFailed(f"{source.location}: {error}", code=Code.MANIFEST_INVALID) from error
         for reference in references:
@@ -88,13 +93,15 @@ class Manifests:
         self._api = Api(kubeconfig)
         self._kubeconfig = kubeconfig
         self._sources = sources
+        self.deleted: list[Reference] = []
+        """The objects and releases that `apply` has deleted, also those that Helm has deleted for it."""
 
     def plan(self, *, replaces: bool = True) -> list[Change]:
         """Returns the changes of `apply` with `prune`. Changes nothing.
 
         Without `replaces`, it omits the changes that wait for a replacement.
         """
-        recorded = self._read_record()
+        recorded = self.read_record()
         changes: list[Change] = []
         is_waiting = False
         for source in self._sources:
@@ -111,7 +118,7 @@ class Manifests:
 
         Without `prune`, it also returns the replacements at which the entries have ended.
         """
-        self._write_record([*self._read_record(), *list_contents(self._api, self._sources)])
+        self._write_record([*self.read_record(), *list_contents(self._api, self._sources)])
         blocking = self._apply_entries(prune=prune)
         removal, changes = self._plan_removal()
         deletions = [change.subject for change in changes if change.action == "delete"]
@@ -147,13 +154,16 @@ class Manifests:
         """Returns the objects of a file, or the installed ones of a chart."""
         if source.chart:
             return releases.read_installed(self._api, releases.refer_to_release(source))
-        return index_objects(self._api, read_source(source))
+        with self._api.discovering_once():
+            return index_objects(self._api, read_source(source))
 
     def _plan_entry(self, source: Source) -> Iterator[Change]:
         if not source.chart:
-            for reference, manifest in self._list_objects(source).items():
-                if update := updates.compare(self._api, manifest):
-                    yield Change(update.action, reference, update.reason)
+            objects = self._list_objects(source)
+            with self._api.discovering_once():
+                read = bulk.read_ahead(self._api, objects.values())
+                compared = {reference: updates.compare(self._api, objects[reference], read) for reference in objects}
+            yield from (Change(update.action, subject, update.reason) for subject, update in compared.items() if update)
         elif found := releases.find_change(self._api, self._kubeconfig, source):
             action, reason = found
             yield Change(action, releases.refer_to_release(source), reason)
@@ -169,7 +179,7 @@ class Manifests:
                 if source.chart:
                     self._apply_chart(source, is_changed=bool(changes))
                 else:
-                    self._apply_file(source, {change.subject for change in changes}, prune)
+                    self._apply_file(source, {change.subject: change.action for change in changes}, prune)
             except (ApiFailure, ProvisioningError) as error:
                 raise CommandFailed(f"{source.location}: {error}") from error
         return []
@@ -179,21 +189,37 @@ class Manifests:
         if self._api.get(namespace) is None:
             self._api.request("POST", "/api/v1/namespaces", namespace)
 
-    def _apply_file(self, source: Source, changed: set[Reference], prune: bool) -> None:
-        for reference, manifest in self._list_objects(source).items():
-            if reference in changed:
+    def _apply_file(self, source: Source, actions: dict[Reference, str], prune: bool) -> None:
+        """Keeps the order of the objects, except among many new ones of the same kind."""
+        objects = self._list_objects(source)
+        for (_, action), references in groupby(objects, lambda reference: (reference.kind, actions.get(reference))):
+            manifests = [objects[reference] for reference in references]
+            remaining = bulk.create(partial(Api, self._kubeconfig), manifests) if action == "create" else manifests
+            for manifest in remaining if action else ():
                 self._write(manifest, source, prune)
-            self._wait_for_definitions([manifest], source)
+            self._wait_for_definitions(manifests, source)
         self._wait_for_entry(source)
 
     def _apply_chart(self, source: Source, *, is_changed: bool) -> None:
         if is_changed:
             self._protect_data(source)
+            before = {
+                reference: live
+                for reference, manifest in self._list_objects(source).items()
+                if (live := self._api.get(manifest))
+            }
             try:
                 releases.install(self._api, self._kubeconfig, source)
             except CommandFailed as error:
                 raise self._add_causes(error, source) from error
+            after = self._list_objects(source)
+            self._note_deletions(live for reference, live in before.items() if reference not in after)
         self._wait_for_definitions(list(self._list_objects(source).values()), source)
+
+    def _note_deletions(self, objects: Iterable[Object]) -> None:
+        for earlier in objects:
+            if (live := self._api.get(earlier)) is None or is_deleting(live):
+                self.deleted.append(refer_to(self._api, earlier))
 
     def _add_causes(self, error: CommandFailed, source: Source) -> CommandFailed:
         """With `wait: true`, helm itself waits for a release before its last hooks. Its message names no cause."""
@@ -272,7 +298,7 @@ class Manifests:
 
     def _plan_removal(self) -> tuple[Removal, list[Change]]:
         wanted = set(list_contents(self._api, self._sources))
-        leaving = [reference for reference in reversed(self._read_record()) if reference not in wanted]
+        leaving = [reference for reference in reversed(self.read_record()) if reference not in wanted]
         for source in self._sources:
             if leaving and source.chart:
                 installed = self._list_objects(source)
@@ -300,10 +326,12 @@ class Manifests:
                 self._set_policy(live, "keep" if live in staying else annotations_of(manifest).get(releases.POLICY))
             removal.release_claims(live for _, live in found if live not in staying)
             releases.uninstall(self._kubeconfig, revision, updates.REMOVAL_S, keeps_objects=bool(staying))
+            self._note_deletions(live for _, live in found)
+        self.deleted.append(reference)
 
     # -- the record
 
-    def _read_record(self) -> list[Reference]:
+    def read_record(self) -> list[Reference]:
         record = self._api.get(RECORD.build_stub())
         return [self._refresh(Reference(*fields)) for fields in json.loads(record["data"]["objects"])] if record else []
 

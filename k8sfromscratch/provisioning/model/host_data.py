@@ -5,8 +5,6 @@ from pathlib import Path
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from k8sfromscratch.provisioning.model.settings import NODE_MONITOR_GRACE_PERIOD_S
-
 
 class HostData(BaseModel):
     model_config = ConfigDict(frozen=True, coerce_numbers_to_str=True)
@@ -22,7 +20,7 @@ class HostData(BaseModel):
     pki_directory: Path = Field(description="`pki` in the cluster's directory")
     admin_kubeconfig: Path = Field(description="`admin.kubeconfig` in the cluster's directory")
     timeout_factor: float = Field(1, gt=0, description="1; it multiplies most time limits, for slow machines")
-    node_monitor_grace_period_s: float = Field(NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="40")
+    node_monitor_grace_period_s: float | None = Field(None, gt=0, description="40, or 50 without `fast_failover`")
     is_lab: bool = False
     shares_disk: bool = False
     lab_storage: str = ""
@@ -40,6 +38,14 @@ class HostData(BaseModel):
     discard_volumes: bool = False
     skip_unreachable: bool = False
     allow_downgrade: bool = False
+    allow_outdated: bool = False
+    is_watch: bool = False
+    """True if `kfs cluster watch` deploys the last applied file."""
+    basis_file: Path | None = None
+    """A dry run writes there what its plan is bound to."""
+    reviewed_inputs: str = ""
+    reviewed_deployment: int | None = None
+    """The digest of the inputs and the number of the last deployment, for which a saved plan is valid."""
     deletes_machines: bool = False
     """True if the lab deletes the machines that leave, with their disks."""
     machine_resize: str = ""

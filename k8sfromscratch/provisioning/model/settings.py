@@ -22,6 +22,7 @@ from pydantic import AfterValidator, Field, field_validator, model_validator
 
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.core.network.load_balancers.address_pools import parse_range
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.model import yaml_12
 from k8sfromscratch.provisioning.model.decisions.collisions import Kind, Use, check_collisions
 from k8sfromscratch.provisioning.model.ip_families import (
@@ -45,6 +46,7 @@ from k8sfromscratch.provisioning.model.sections.manifests import Sources
 from k8sfromscratch.provisioning.model.sections.nodes import Labels, NodeSettings, Taints
 from k8sfromscratch.provisioning.model.sections.programs import Programs
 from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, FROM_YAML
+from k8sfromscratch.provisioning.model.sections.shares import Share
 from k8sfromscratch.provisioning.model.sections.storage import (
     FROM_EXPORT,
     FROM_SWITCH,
@@ -52,10 +54,8 @@ from k8sfromscratch.provisioning.model.sections.storage import (
     ExternalEtcd,
     SharedStorage,
 )
+from k8sfromscratch.provisioning.model.sections.users import Users
 from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
-
-NODE_MONITOR_GRACE_PERIOD_S = 40.0
-"""Time without a heartbeat after which a node of usual speed is not ready."""
 
 
 def describe_problem(problem: Any) -> str:
@@ -66,6 +66,7 @@ def describe_problem(problem: Any) -> str:
     message = str(problem["msg"]).removeprefix("Value error, ")
     if isinstance(value := problem["input"], str):
         message = message.replace(value, hide_password(value))
+    message = decrypted.hide(message)
     return f"{field}: {message}" if field else message
 
 
@@ -166,6 +167,9 @@ class ClusterSettings(ComponentFlags):
         "flannel", description="network plugin; with none, you install one; it cannot change while the cluster runs"
     )
     manifests: Sources = Field([], description="your own manifests, kustomizations and Helm charts, applied in order")
+    users: Users = Field(
+        [], description="people and CI jobs: `name`, `role` (admin, edit, view or plan), `namespaces` and `has_keys`"
+    )
     hooks: Annotated[list[Hook], FROM_YAML] = Field(
         [], description="pyinfra deploy files that run before or after a role"
     )
@@ -214,6 +218,15 @@ class ClusterSettings(ComponentFlags):
         True,
         description="nodes ping each other, so that traffic and Deployments leave a dead machine within seconds; if"
         " false, upstream's times apply",
+    )
+    max_batch_size: Share = Field(
+        "50%",
+        description="number or percentage of the workers that may restart or reboot together, if their workloads allow"
+        " it; a batch has at least one",
+    )
+    max_failed_workers: Share = Field(
+        "10%",
+        description="number or percentage of the workers (rounded up) that may die or hang before a rollout stops",
     )
     shutdown_grace_s: float = Field(
         0.0,
@@ -398,6 +411,11 @@ class ClusterSettings(ComponentFlags):
         ranges = {"ip_families", "pod_cidr", "pod_cidr_ipv6", "service_cidr", "service_cidr_ipv6"}
         return self.dump_settings() | self.model_dump(mode="json", include=ranges)
 
+    @property
+    def default_grace_period_s(self) -> float:
+        """Time without a heartbeat after which a node of usual speed is not ready. Upstream's is 50 s."""
+        return 40.0 if self.fast_failover else 50.0
+
     def build_host_data(
         self,
         name: str,
@@ -405,7 +423,7 @@ class ClusterSettings(ComponentFlags):
         directory: Path,
         *,
         timeout_factor: float = 1,
-        node_monitor_grace_period_s: float = NODE_MONITOR_GRACE_PERIOD_S,
+        node_monitor_grace_period_s: float | None = None,
         shares_disk: bool = False,
     ) -> dict[str, Any]:
         """Returns the data that each host of the cluster `name` has. The inventory adds the node's name and addresses.
@@ -423,6 +441,6 @@ class ClusterSettings(ComponentFlags):
             "pki_directory": str(directory / "pki"),
             "admin_kubeconfig": str(directory / "admin.kubeconfig"),
             "timeout_factor": timeout_factor,
-            "node_monitor_grace_period_s": node_monitor_grace_period_s,
+            "node_monitor_grace_period_s": node_monitor_grace_period_s or self.default_grace_period_s,
             "shares_disk": shares_disk,
         }

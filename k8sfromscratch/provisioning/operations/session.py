@@ -5,14 +5,19 @@ callback handlers of pyinfra's state.
 """
 
 import inspect
+import os
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
 
 from pyinfra import logger
 from pyinfra.api import BaseStateCallback, Host, State
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import ctx_host, ctx_state
 
+from k8sfromscratch.provisioning.cluster.control_host import build_default_name, find_own_name
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.recording import record_cluster
@@ -21,10 +26,13 @@ from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import Presence, Shell
 from k8sfromscratch.provisioning.dry_run import CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.decisions.people import WATCH
+from k8sfromscratch.provisioning.model.host_data import HostData
 from k8sfromscratch.provisioning.notices import report_fatal
 from k8sfromscratch.provisioning.operations.connection import HostConnection, build_former_host, describe_login
 from k8sfromscratch.provisioning.operations.inventory import load_inventory
 from k8sfromscratch.provisioning.operations.read_ahead import ReadAhead
+from k8sfromscratch.provisioning.operations.time_limits import TimeLimits
 from k8sfromscratch.provisioning.plan import Change, Plan, describe_absent, describe_readiness
 
 
@@ -37,17 +45,22 @@ class Session(BaseStateCallback):
             lambda: record_cluster(self._hosts),
             is_dry=is_dry_run(),
             is_limited=state.limit_hosts is not None,
+            inventory_file=_find_inventory_file(),
         )
         self.machines: dict[Host, Machine] = {}
         self.read_ahead = ReadAhead(self.deployment)
         self.described: set[tuple[Host, str | None]] = set()
         """The operations that announce their changes, by pyinfra's hash. The plan lists the others under their names."""
+        self.own_operations: set[str] = set()
+        """The hashes of the operations of roles and procedures."""
         self.checking_only: set[Host] = set()
         """The hosts whose roles run only their checks at the moment."""
         self.has_failed = False
         self._reported: set[str] = set()
         self.names_kubeconfig = False
         self._disconnected: set[Host] = set()
+        for host in self._hosts:
+            TimeLimits(host, partial(self._runs_users_operation, host)).attach()
         if self.deployment.is_dry:
             state.check_for_changes = True  # `--yes` turns it off
         # pyinfra inspects the stack for each operation. Python would search all modules for a deploy's file each time.
@@ -59,9 +72,12 @@ class Session(BaseStateCallback):
         self.deployment.remember("inventory", self._load)
         return self.machines[ctx_host.get()]
 
+    def _runs_users_operation(self, host: Host) -> bool:
+        return host.executing_op_hash is not None and host.executing_op_hash not in self.own_operations
+
     def _load(self) -> None:
         for host, (data, settings) in load_inventory(self._state).items():
-            remote = Remote(Shell(data.node_name, HostConnection(host), data.timeout_factor))
+            remote = Remote(Shell(data.node_name, HostConnection(host), data.timeout_factor, _name_person(data)))
             login = describe_login(host)
             kind = Master if login.was_master else Machine
             self.machines[host] = kind(self.deployment, data, settings, remote, login)
@@ -69,7 +85,9 @@ class Session(BaseStateCallback):
 
     def _connect_former(self, machine: KnownMachine) -> Remote:
         host = build_former_host(machine, next(candidate for candidate in self._hosts if "masters" in candidate.groups))
-        return Remote(Shell(machine.name, HostConnection(host), machine.access.get("timeout_factor") or 1))
+        TimeLimits(host, lambda: False).attach()
+        timeout_factor = machine.access.get("timeout_factor") or 1
+        return Remote(Shell(machine.name, HostConnection(host), timeout_factor, _name_person(self.deployment.data)))
 
     @contextmanager
     def ending_on_errors(self) -> Iterator[None]:
@@ -159,6 +177,15 @@ class Session(BaseStateCallback):
                     title = ", ".join(sorted(self._state.get_op_meta(op_hash).names))
                     detail = "if its condition is true" if data.global_arguments["_if"] else ""
                     yield Change(self.machines[host].name, "run", title, detail)
+
+
+def _find_inventory_file() -> Path | None:
+    """pyinfra keeps no path of the inventory, which is its first argument that names a Python file."""
+    return next((Path(word).absolute() for word in sys.argv[1:] if word.endswith(".py") and os.path.isfile(word)), None)
+
+
+def _name_person(data: HostData) -> str:
+    return WATCH if data.is_watch else find_own_name(data) or build_default_name()
 
 
 def get_session() -> Session:

@@ -19,7 +19,6 @@ from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.model.ip_families import select_versions
-from k8sfromscratch.provisioning.model.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.providers import created, fixed_fields, keys
@@ -139,6 +138,8 @@ class Provider(ABC):
     """The programs that this host needs, and the Debian package of each."""
     default_timeout_factor: ClassVar[int] = 6
     """Virtual machines may run without KVM and are then ten times slower."""
+    shares_kernel: ClassVar[bool] = False
+    """Whether the machines are containers."""
 
     def __init__(
         self, spec: ClusterSpec, state_directory: StateDirectory, variables: Mapping[str, str] = os.environ
@@ -157,7 +158,7 @@ class Provider(ABC):
     @property
     def node_monitor_grace_period_s(self) -> float:
         """The leases of slow machines get twice as much time."""
-        return min(self.timeout_factor, 2) * NODE_MONITOR_GRACE_PERIOD_S
+        return min(self.timeout_factor, 2) * self.spec.default_grace_period_s
 
     @property
     def directory(self) -> Path:
@@ -392,6 +393,19 @@ class Provider(ABC):
     def is_suspended(self, name: str) -> bool:
         """Returns whether the machine is paused or saved with the commands of its engine."""
         return False
+
+    @abstractmethod
+    def pause(self, machine: MachineSpec) -> None:
+        """Halts the programs of a running machine until `resume`. It keeps its memory."""
+
+    def resume(self, machine: MachineSpec) -> None:
+        """Lets a paused machine continue with the present time. Leaves any other machine as it is."""
+        if self.is_suspended(machine.name):
+            self.ensure(machine)
+
+    def name_cable(self, name: str) -> str | None:
+        """Returns the machine's port on a bridge whose packets this process can filter, if it has one."""
+        return None
 
     @abstractmethod
     def remove(self, name: str) -> None:

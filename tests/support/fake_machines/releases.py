@@ -15,7 +15,7 @@ from tests.support.fake_machines.processes import CACHED_MAX, parse_unit
 from tests.support.fake_machines.system import SYSTEMD, System, name_service, name_timer
 
 Settings = Mapping[str, str]
-"""The units, settings and add-ons that go back with a release, by their paths."""
+"""The units, settings and add-ons that roll back with a release, by their paths."""
 
 
 @dataclass(frozen=True)

@@ -5,8 +5,15 @@
 `decisions.authn.credentials` decides what happens to a request. `Response.end` ends a watch normally, and the
 budget's account closes a connection, or one stream of HTTP/2. The events of a watch do not pass through this module.
 
-The checks read only the caches, so they continue while etcd or an OIDC issuer is away. Requests of users in the same
-process have no credentials, and are not checked.
+The checks read only the caches, so they continue while etcd or an OIDC issuer is unavailable. Requests of users in the
+same process have no credentials, and are not checked.
+
+A service account's token counts for another minute after its expiry. A token is revoked in these cases: the account,
+pod, Secret or node of a token is deleted; a bootstrap token is deleted or expires; the apiserver no longer accepts the
+issuer, the key or the claims of an OIDC token. A watch of a node or of the Ingress controller ends within about a
+minute after they no longer need its object. A client that does not read the end loses its connection, or its stream of
+HTTP/2, 5 s later. An outage of an OIDC issuer ends no request. CAs, keys of service accounts and static tokens change
+only with a restart, which ends all requests.
 """
 
 import asyncio
@@ -24,7 +31,7 @@ from k8sfromscratch.components.apiserver.decisions.authn.credentials import (
     Standing,
     choose_action,
 )
-from k8sfromscratch.components.apiserver.decisions.authn.revocation import read_entries
+from k8sfromscratch.components.apiserver.decisions.authn.revocation import USERS, read_entries
 from k8sfromscratch.components.apiserver.requests.access import AccessControl, Authenticator
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
@@ -134,7 +141,7 @@ class OpenRequests:
         """Checks the open requests until canceled. Start it when the caches are filled."""
         loop = asyncio.get_running_loop()
         check_at_s = rights_at_s = loop.time()
-        checked_revocations: dict[str, str] = {}
+        checked_revocations: tuple[dict[str, str], dict[str, str]] = ({}, {})
         checked_rbac: list[int] = []
         while True:
             if not self._groups:
@@ -142,7 +149,7 @@ class OpenRequests:
                 await self._has_requests.wait()
             await asyncio.sleep(TICK_S)
             now_s = loop.time()
-            revocations = read_entries(self._view)
+            revocations = (read_entries(self._view), read_entries(self._view, USERS))
             if now_s < check_at_s and revocations == checked_revocations:
                 continue
             rbac = [self._view.changes(resource) for resource in _RBAC]

@@ -6,6 +6,14 @@
 Docker Desktop routes no addresses of containers, and shares few directories. So this host reaches the machines only
 through published ports (`forwarder`), and they mount none of its files. All objects have a label with the lab's name. They can
 therefore be listed and removed without the lab's directory.
+
+The label is `io.k8sfromscratch.cluster`. The machines raise the limits of Docker's host for inotify, and load its
+module `br_netfilter`. `destroy` keeps the image `k8sfromscratch/machine`. If this host knows no mirror, it pulls
+`debian:stable-slim` to find one. On Linux without Docker Desktop, this host also reaches the addresses of the machines
+and of Services of type LoadBalancer.
+
+`apply` cannot change the memory of a machine. A snapshot that is restored with a changed file gets the new memory,
+except for a pool's own `memory_mb`. The containers of Podman are privileged.
 """
 
 import hashlib
@@ -71,6 +79,7 @@ SYSTEMD_OPTIONS: dict[str, Any] = {
 
 class DockerProvider(Provider):
     default_timeout_factor = 1
+    shares_kernel = True
     container_options: ClassVar[Mapping[str, Any]] = {
         **SYSTEMD_OPTIONS,
         "extra_hosts": {boot.HOST_ALIAS: "host-gateway"},
@@ -314,6 +323,10 @@ class DockerProvider(Provider):
             with self._preparing:
                 if not any(self.names().values()):
                     self._forwarder.remove()  # a stopped lab holds no port
+
+    def pause(self, machine: MachineSpec) -> None:
+        with explained(f"pause the machine {machine.name}"):
+            self.client.api.pause(self.qualify(machine.name))
 
     def remove(self, name: str) -> None:
         with explained(f"remove the machine {name}"):

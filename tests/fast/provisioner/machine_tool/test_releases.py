@@ -1,4 +1,4 @@
-"""The machine tool switches a machine's code and units, and goes back. Tests with a lab run it with systemd."""
+"""The machine tool switches a machine's code and units, and rolls back. Tests with a lab run it with systemd."""
 
 import os
 from contextlib import suppress
@@ -67,7 +67,7 @@ def assert_old(tree: FolderMachine) -> None:
     assert tree.read(f"{VENV}/{PACKAGE}/code.py") == "the code of p1"
     assert tree.read(f"{UNITS}/a.service") == tree.read(f"{UNITS}/b.service") == unit("old")
     assert tree.read(CONFIG) == "old" and (tree / CONFIG).stat().st_mode & 0o777 == 0o640
-    assert tree.read(KEY) == "new", "keys never go back"
+    assert tree.read(KEY) == "new", "keys never roll back"
 
 
 def test_two_failed_attempts_go_back_to_the_last_healthy_state(tree: FolderMachine) -> None:
@@ -193,6 +193,12 @@ def test_each_moment_of_an_upgrade_and_a_rollback_leaves_a_way_back(tree: Folder
             step()
     assert_old(tree)
     assert tree.steps.count("signal SIGHUP SIG_IGN") == 6, "a change continues if the connection breaks"
+
+
+def test_a_commit_syncs_what_the_roles_have_written(tree: FolderMachine) -> None:
+    assert not tree.has_synced_content(KEY)
+    tree.remote.commit()
+    assert tree.has_synced_content(KEY) and tree.has_synced_content(CONFIG)
 
 
 def test_a_killed_switch_of_units_can_be_taken_back(tree: FolderMachine) -> None:

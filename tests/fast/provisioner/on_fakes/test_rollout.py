@@ -184,7 +184,7 @@ def test_going_back_drains_all_nodes_but_the_broken_one(site: Site) -> None:
     require_data(site)
 
 
-# Going back
+# Rolling back
 
 
 @pytest.mark.parametrize(

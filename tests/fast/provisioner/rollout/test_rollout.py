@@ -1,4 +1,4 @@
-"""The order of an upgrade, and the conditions for restarts and for going back."""
+"""The order of an upgrade, and the conditions for restarts and for rolling back."""
 
 import re
 from dataclasses import replace

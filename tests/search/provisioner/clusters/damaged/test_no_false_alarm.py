@@ -15,7 +15,7 @@ import pytest
 
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.core.node_failures import AGREED
-from k8sfromscratch.provisioning.providers.nspawn.faults import Faults
+from k8sfromscratch.provisioning.providers.faults import Faults
 from tests.support.provisioner.clusters.failures import is_whole, list_actions, watching
 from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
 from tests.support.provisioner.clusters.load import deploy_application
@@ -121,7 +121,9 @@ def test_a_load_of_50(cluster: Cluster, alarms: Alarms) -> None:
     pods = list_pods(cluster)
     with ExitStack() as cleanup:
         for _ in range(LOAD):
-            process = cleanup.enter_context(subprocess.Popen(["sh", "-c", "while :; do :; done"]))
+            # The kernel's autogroups would give all processes of one session the share of a single one.
+            loop = ["sh", "-c", "while :; do :; done"]
+            process = cleanup.enter_context(subprocess.Popen(loop, start_new_session=True))
             cleanup.callback(process.kill)
         wait_until(lambda: os.getloadavg()[0] >= 0.9 * LOAD, 300)
         endure(1800)
