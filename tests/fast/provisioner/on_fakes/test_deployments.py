@@ -58,7 +58,14 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
         "Members | Replaced nodes",
     ]
     nodes = ["registry", "runtime", "node", "log_collector", "Rollout | Restart the services"]
-    end = ["renewal", "backup", "Restore | The files of volumes", "Checks | The add-ons' pods are available", "checks"]
+    end = [
+        "renewal",
+        "backup",
+        "Storage | The machines share their files",
+        "Restore | The files of volumes",
+        "Checks | The add-ons' pods are available",
+        "checks",
+    ]
     end += ["Rollout | The cluster is healthy", "Resize | The machines"]
     end += ["Members | Volumes of machines that leave", "Members | Machines that leave", apply_manifests.title]
     end += [
