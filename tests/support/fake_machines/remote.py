@@ -268,7 +268,7 @@ class FakeRemote(RestoreCalls):
             "spec": {"selector": {}, "template": {}},
             "status": {
                 "observedGeneration": 1,
-                "desiredNumberScheduled": down + (store.addons == self._world.broken_addons),
+                "desiredNumberScheduled": (down + 1) * (store.addons == self._world.broken_addons),
             },
         }
         states = {name: {"type": "Ready", "status": str(self._world.is_ready(store, name))} for name in store.nodes}
