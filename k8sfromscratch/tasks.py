@@ -17,6 +17,7 @@ from k8sfromscratch.provisioning.backups.restore import restore_backup
 from k8sfromscratch.provisioning.backups.take_over import take_keys
 from k8sfromscratch.provisioning.check.check import check_cluster
 from k8sfromscratch.provisioning.disruption.disruption import confirm_workloads
+from k8sfromscratch.provisioning.history.history import export_history, record_command
 from k8sfromscratch.provisioning.keys import rotation
 from k8sfromscratch.provisioning.members.changes import label_nodes, remove_dead, remove_departed
 from k8sfromscratch.provisioning.members.reset import reset_machines
@@ -26,6 +27,7 @@ from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import reboot_machines
 from k8sfromscratch.provisioning.rollout.rollback import go_back
 from k8sfromscratch.provisioning.support.support import collect_support
+from k8sfromscratch.provisioning.volumes.class_change import change_class
 from k8sfromscratch.provisioning.volumes.requested import move_claim
 from k8sfromscratch.roles.checks import checks, node_ready
 
@@ -50,9 +52,12 @@ def reboot(nodes: str | Sequence[str] = (), update: bool = False) -> None:
     procedure(reboot_machines(_split(nodes), has_update=update))
 
 
-def move_volume(claim: str, node: str = "") -> None:
-    """Moves the local volume of the claim `NAMESPACE/NAME` to `node`, by default to the most suitable other node."""
-    procedure(move_claim(claim, node))
+def move_volume(claim: str, node: str = "", storage_class: str = "") -> None:
+    """Moves the local volume of the claim `NAMESPACE/NAME` to `node`, by default to the most suitable other node.
+
+    With `storage_class`, `shared` or `local-path`, it moves the volume to that class. `node` is then by default its pod's.
+    """
+    procedure(change_class(claim, storage_class, node) if storage_class else move_claim(claim, node))
     procedure(confirm_workloads)
 
 
@@ -68,11 +73,18 @@ def remove_machines() -> None:
     procedure(remove_dead)
     procedure(remove_departed)
     procedure(confirm_workloads)
+    procedure(record_command("remove"))
 
 
 def rollback() -> None:
     """Returns the cluster to the version before its last upgrade, or takes an interrupted deployment back."""
     procedure(go_back)
+    procedure(record_command("rollback"))
+
+
+def history(file: str) -> None:
+    """Writes the history of the cluster's deployments to `file`, as JSON."""
+    procedure(export_history(_locate(file)))
 
 
 def rotate(parts: str | Sequence[str] = ()) -> None:

@@ -30,6 +30,7 @@ from k8sfromscratch.machine_tool.layout import (
     REGISTRY_PORT,
 )
 from k8sfromscratch.machine_tool.objects import REMOVED, REPLACEABLE, list_created
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.cluster import alerts
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.logins import USER
@@ -58,7 +59,8 @@ def addons(machine: Machine, *, with_dns_pods: bool = True) -> None:
         return
     texts = render_addons(machine)
     manifests = [
-        File(f"{MANIFESTS}/{name}.yaml", text, has_secrets=name.endswith("-login")) for name, text in texts.items()
+        File(f"{MANIFESTS}/{name}.yaml", _omit_encrypted(machine, text), has_secrets=name.endswith("-login"))
+        for name, text in texts.items()
     ]
     kubeconfigs = [machine.kubeconfig("admin"), machine.kubeconfig("super-admin")]
     files("Manifests", [*kubeconfigs, *manifests], unless=lambda: _has_lost_outdated_worker(machine))
@@ -133,6 +135,7 @@ def render_addons(machine: Machine) -> dict[str, str]:
             has_other_kubelet=has_other_kubelet,
             can_expand=has_starter and not has_other_kubelet,
         ),
+        "shared": _render_workload(machine, "shared", on_demand=has_starter and is_pinned, can_expand=has_starter),
         "load-balancer": render("manifests/load-balancer.yaml.j2", addresses=settings.load_balancer_ranges.split(",")),
         "gateway-api": _dump_definitions(),
         "ingress": gateway_class + ingress,
@@ -147,6 +150,7 @@ def render_addons(machine: Machine) -> dict[str, str]:
     }
     switches = {name.replace("_", "-"): is_on for name, is_on in settings.addons}
     switches |= {"kubeadm": settings.kubeadm_join, "registry": settings.registry, "registry-login": settings.registry}
+    switches["shared"] = machine.deployment.shared_storage is not None
     return {name: text if switches.get(name, True) else build_removal(text) for name, text in texts.items()}
 
 
@@ -289,6 +293,14 @@ def _render_monitoring_secrets(machine: Machine) -> str:
         return text
     receivers = _render_secret("monitoring", "alerts", alerts.build_files(settings))
     return f"{text}---\n{receivers if settings.alerts else build_removal(receivers)}"
+
+
+def _omit_encrypted(machine: Machine, text: str) -> str:
+    """Keeps receivers that the user has encrypted off the master's disk. A rollback then leaves their Secret as it is."""
+    receivers = alerts.build_files(machine.settings)
+    if not any(decrypted.hide(content) != content for content in receivers.values()):
+        return text
+    return text.removesuffix(f"---\n{_render_secret('monitoring', 'alerts', receivers)}")
 
 
 def _is_partial_upgrade(machine: Machine) -> bool:

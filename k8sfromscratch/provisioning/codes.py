@@ -70,6 +70,12 @@ class Code(Enum):
     KEYS_DAMAGED = "A file in the directory of the keys is damaged or cannot be accessed."
     ROTATION_BLOCKED = "The next stage of a key rotation would lock out a machine or a pod."
 
+    # Teams
+    OUTDATED_FILE = "The checkout or the cluster file is not based on the last deployment, and could undo it."
+    PLAN_OUTDATED = "The files, the cluster or the release have changed since `plan --out` has saved the plan."
+    UNKNOWN_USER = "The last deployment from this computer had no such name in `users`."
+    USER_NOT_ADMIN = "The control host has the name of a user that has left, or does not administer the cluster."
+
     # etcd and its members
     NO_QUORUM = "etcd does not respond, or has no quorum."
     QUORUM_AT_RISK = "A restart or a removal would end etcd's quorum."
@@ -122,6 +128,7 @@ class Code(Enum):
 
     # Local volumes
     VOLUME_AT_RISK = "The data of a volume would be lost, and the user has not agreed."
+    SHARED_STORAGE_FAILED = "A machine cannot use the shared storage, or does not see what another one writes to it."
     VOLUME_NOT_FOUND = "No node keeps a deleted volume of this name."
     VOLUME_IN_USE = "A pod still uses a volume after its eviction."
     VOLUME_HAS_NO_NODE = "No node suits a volume and its pods."
@@ -145,6 +152,8 @@ class Code(Enum):
 
     # The cluster file, and the state on the control host
     FILE_MISSING = "The command finds no cluster file."
+    DECRYPTION_FAILED = "sops is missing, has no key for an encrypted file, or finds that the file was changed."
+    TERRAFORM_FAILED = "Terraform or OpenTofu is missing, or its output does not contain the machines."
     VARIABLE_MISSPELLED = "The name of a variable is almost that of an override, but has no effect."
     OTHER_FILE = "The cluster was last applied from another file."
     NAME_TAKEN = "The name belongs to another cluster, lab or context on the control host."

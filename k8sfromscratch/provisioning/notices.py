@@ -7,6 +7,8 @@ recognizes these records by their attribute `notice`, and prints each text once 
 import logging
 from collections.abc import Sequence
 
+from k8sfromscratch.provisioning import decrypted
+
 FAILED_ELSEWHERE = "the step has failed: see the other hosts"
 """The output of the other hosts if a step for all hosts fails. `kfs cluster` reports only the host with the cause."""
 NAMES_SHOWN = 5
@@ -23,6 +25,7 @@ def abbreviate(names: Sequence[str]) -> str:
 
 def notify(text: str) -> None:
     """Shows advice or a result."""
+    text = decrypted.hide(text)
     logger.info("%s", text, extra={"notice": ("notice", text)})
 
 

@@ -26,6 +26,7 @@ from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bundle
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
+from k8sfromscratch.provisioning.cluster.control_host import build_default_name, find_own_name
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.pki import Pki
@@ -41,6 +42,7 @@ from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.decisions.containerd_places import Containerd
+from k8sfromscratch.provisioning.model.decisions.people import choose_unused_name
 from k8sfromscratch.provisioning.model.decisions.reserves import MASTER_MIN_MIB, TINY_THRESHOLD_MIB
 from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, KUBELET, Release
 from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES
@@ -52,6 +54,7 @@ from k8sfromscratch.provisioning.model.sections.programs import Program
 from k8sfromscratch.provisioning.model.sections.storage import Backups
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from k8sfromscratch.provisioning.plan import Change
+from k8sfromscratch.volume_store.shared import Source
 
 T = TypeVar("T")
 K = TypeVar("K", bound=Hashable)
@@ -72,7 +75,7 @@ class Pending:
     """Units that an interrupted deployment has restarted, perhaps without success."""
     checks: list[Check] = field(default_factory=list)
     failed_before: frozenset[Check] = frozenset()
-    """The checks that have failed before the first restart. The deployment does not go back because of them."""
+    """The checks that have failed before the first restart. The deployment does not roll back because of them."""
 
     @property
     def has_work(self) -> bool:
@@ -347,10 +350,11 @@ class Deployment:
     """False while pyinfra prepares the operations, which is all that a dry run does."""
     has_changed: bool = False
     """False as long as it is certain that the machines are as they were before this run."""
+    inventory_file: Path | None = None
     machines: list[Machine] = field(default_factory=list)
     report: Report = field(default_factory=Report)
     irreversible_steps: list[str] = field(default_factory=list)
-    """Completed changes of etcd's members and of nodes, which going back does not undo."""
+    """Completed changes of etcd's members and of nodes, which rolling back does not undo."""
     broken_addons: frozenset[str] = frozenset()
     """The workloads that were not available before the first restart."""
     old_failures: list[str] = field(default_factory=list)
@@ -405,6 +409,14 @@ class Deployment:
     def backups(self) -> Backups | None:
         return self.settings.select_backups(is_lab=self.data.is_lab)
 
+    @property
+    def shared_storage(self) -> Source | None:
+        """A lab without the add-on `local_path` has no storage of ours by default."""
+        own = self.data.lab_storage if self.settings.addons.local_path else ""
+        return (
+            self.settings.shared_storage.source if self.settings.shared_storage else Source(own, own) if own else None
+        )
+
     @cached_property
     def key_store(self) -> KeyStore:
         if self.is_before_restore:
@@ -412,8 +424,13 @@ class Deployment:
         return KeyStore(self.data.pki_directory, self.report, "copy" if self.is_dry else "real")
 
     @cached_property
+    def user(self) -> str:
+        """The name of this control host in the history and in its kubeconfig."""
+        return find_own_name(self.data) or choose_unused_name(build_default_name(), self.key_store.read_people())
+
+    @cached_property
     def pki(self) -> Pki:
-        return Pki(self.key_store, self.data, self.settings, self.machines)
+        return Pki(self.key_store, self.data, self.settings, self.machines, lambda: self.user)
 
     @property
     def is_rolling(self) -> bool:

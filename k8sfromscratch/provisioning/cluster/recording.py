@@ -6,6 +6,9 @@
 A recorded file is its own original (`ClusterFile.original`), and each deployment replaces it. It never replaces the copy
 of a user's file. `kfs cluster apply` must deploy the same cluster from a recorded file, so the file is converted back to
 host data and compared before it is written.
+
+The file contains no password for SSH or sudo. The deployment shows a notice instead if no cluster file can describe the
+inventory, for example because it has `@local` or `ssh_password`, or if another cluster has the name.
 """
 
 import hashlib
@@ -17,11 +20,13 @@ import yaml
 from pyinfra.api import Host
 from pyinfra.connectors.ssh import SSHConnector
 
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.own_connector import UNSUPPORTED, OwnConnector
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.model.cluster_file import OWN_PROVIDER, RECORDED_HEADER, ClusterFile
+from k8sfromscratch.provisioning.model.composition.terraform import SSH_FIELDS, SSH_FILES
 from k8sfromscratch.provisioning.model.load import load_settings
 from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
@@ -33,8 +38,6 @@ MACHINE_FIELDS = {"node_labels": "labels", "node_taints": "taints", "programs": 
     name: name for name in (*COMPONENTS, "containerd_config")
 }
 """The settings that may differ between hosts, and their fields in a machine's entry."""
-SSH_FIELDS = {"host": "ssh_hostname", "port": "ssh_port", "user": "ssh_user"}
-SSH_FILES = {"key": "ssh_key", "known_hosts": "ssh_known_hosts_file", "config": "ssh_config_file"}
 OTHER_LOGINS = (*UNSUPPORTED, "_doas", "_su_user")
 
 
@@ -75,6 +78,8 @@ def _record_machines(hosts: Sequence[Host], first: Host) -> None:
     values = _describe_cluster(hosts, first) | (
         {} if directory == state_directory.path else {"directory": str(directory)}
     )
+    if any(decrypted.hide(str(value)) != str(value) for _, value in decrypted.list_leaves(values)):
+        raise ProvisioningError("its record would contain encrypted values as plain text: name your file with -f")
     file = ClusterFile(state_directory.applied_file, values=values)
     _compare(parse_machines(file), hosts)
     _save(state_directory.applied_file, values)

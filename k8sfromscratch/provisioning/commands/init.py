@@ -122,7 +122,7 @@ def _count_machines(arguments: argparse.Namespace) -> dict[str, Any]:
     for group in ("masters", "workers"):
         count = getattr(arguments, group) or str(fields[group].default)
         values[group] = int(count) if count.isdecimal() else count
-    copies = [ClusterFile.read(StateDirectory.find(name).applied_file) for name in sources.list_names()]
+    copies = [ClusterFile.read_applied(StateDirectory.find(name).applied_file) for name in sources.list_names()]
     default = fields["machine_cidr"].default
     taken = {str(copy.values.get("machine_cidr", default)) for copy in copies if not copy.lists_own_machines}
     ranges = (f"{default.network_address + 256 * number}/24" for number in itertools.count())

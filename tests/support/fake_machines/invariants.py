@@ -153,7 +153,7 @@ def _check_keys(world: World, pki_directory: Path) -> Iterator[str]:
 
 
 def _check_versions(world: World, changed: Host) -> Iterator[str]:
-    """Compares the working machines of this run. After a failed deployment, the broken one goes back first, also a master."""
+    """Compares the working machines of this run. After a failed deployment, the broken one rolls back first, also a master."""
 
     def list_minors(unit: str) -> dict[str, int]:
         working = [each for each in _all(world) if each.lock and each.responds and not each.has_hung_disk]

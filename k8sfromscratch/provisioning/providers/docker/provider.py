@@ -6,6 +6,14 @@
 Docker Desktop routes no addresses of containers, and shares few directories. So this host reaches the machines only
 through published ports (`forwarder`), and they mount none of its files. All objects have a label with the lab's name. They can
 therefore be listed and removed without the lab's directory.
+
+The label is `io.k8sfromscratch.cluster`. The machines raise the limits of Docker's host for inotify, and load its
+module `br_netfilter`. `destroy` keeps the image `k8sfromscratch/machine`. If this host knows no mirror, it pulls
+`debian:stable-slim` to find one. On Linux without Docker Desktop, this host also reaches the addresses of the machines
+and of Services of type LoadBalancer.
+
+`apply` cannot change the memory of a machine. A snapshot that is restored with a changed file gets the new memory,
+except for a pool's own `memory_mb`. The containers of Podman are privileged.
 """
 
 import hashlib
@@ -30,7 +38,7 @@ from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, Sp
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.providers import fixed_fields, host_ports, node_image, seed
-from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, Access, MachineStore, Provider
+from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, LAB_STORAGE, Access, MachineStore, Provider
 from k8sfromscratch.provisioning.providers.docker import boot, daemon, image
 from k8sfromscratch.provisioning.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
 from k8sfromscratch.provisioning.providers.docker.forwarder import Forwarder
@@ -71,6 +79,7 @@ SYSTEMD_OPTIONS: dict[str, Any] = {
 
 class DockerProvider(Provider):
     default_timeout_factor = 1
+    shares_kernel = True
     container_options: ClassVar[Mapping[str, Any]] = {
         **SYSTEMD_OPTIONS,
         "extra_hosts": {boot.HOST_ALIAS: "host-gateway"},
@@ -87,6 +96,14 @@ class DockerProvider(Provider):
 
     def shares_disk(self) -> bool:
         return True
+
+    @property
+    def _shared_marker(self) -> Path:
+        """Exists if all containers have the lab's volume for the class `shared`. Those of earlier releases lack it."""
+        return self.state_directory.path / "has-shared-volume"
+
+    def has_shared_storage(self) -> bool:
+        return self._shared_marker.exists() or not self.has_state()
 
     def access(self, machine: MachineSpec) -> Access:
         port = host_ports.get_ssh_port(self.spec.own_ports_from, self.spec.machine_cidr, machine.address)
@@ -217,6 +234,8 @@ class DockerProvider(Provider):
 
     def _prepare(self) -> None:
         self._ensure_keys()
+        if not self.has_state():
+            self._shared_marker.touch()
         with LabRecord.locked(self.state_directory) as record:
             fixed_fields.save(self.spec, record)
         self._ensure_network()
@@ -258,12 +277,23 @@ class DockerProvider(Provider):
         ports = {f"{port.machine_port}/tcp": (LOOPBACK, port.host_port) for port in self._list_ports(machine)}
         for volume in boot.VOLUMES:
             self.client.volumes.create(f"{name}-{volume}", labels=labels)  # Podman ignores the labels of a mount
+        if not is_new:  # a restore creates all containers
+            self._shared_marker.touch()
+        with self._preparing:
+            shared = self.qualify("shared")
+            try:
+                self.client.volumes.get(shared)
+            except NotFound:
+                self.client.volumes.create(shared, labels={CLUSTER_LABEL: self.spec.name})
         container = self.client.containers.create(
             image_name,
             name=f"{name}.new",
             hostname=machine.name,
             labels=labels,
-            mounts=[Mount(path, f"{name}-{volume}") for volume, path in boot.VOLUMES.items()],
+            mounts=[
+                Mount(LAB_STORAGE, shared),
+                *(Mount(path, f"{name}-{volume}") for volume, path in boot.VOLUMES.items()),
+            ],
             network=self._network,
             networking_config={
                 self._network: self.client.api.create_endpoint_config(ipv4_address=str(machine.address))
@@ -293,6 +323,10 @@ class DockerProvider(Provider):
             with self._preparing:
                 if not any(self.names().values()):
                     self._forwarder.remove()  # a stopped lab holds no port
+
+    def pause(self, machine: MachineSpec) -> None:
+        with explained(f"pause the machine {machine.name}"):
+            self.client.api.pause(self.qualify(machine.name))
 
     def remove(self, name: str) -> None:
         with explained(f"remove the machine {name}"):
@@ -324,6 +358,7 @@ class DockerProvider(Provider):
                 network.remove()
             # Images of deleted snapshots remain as long as machines use them.
             self.client.images.prune(filters={"dangling": True, "label": IMAGE_LABEL})
+        self._shared_marker.unlink(missing_ok=True)
         self._is_prepared = False
 
     def get_store(self) -> MachineStore:

@@ -1,4 +1,4 @@
-"""A command continues without a worker that fails for reasons of its own, and goes back if the change may be the cause."""
+"""A command continues without a worker that fails for reasons of its own, and rolls back if the change may be the cause."""
 
 from functools import partial
 
