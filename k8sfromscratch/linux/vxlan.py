@@ -1,5 +1,7 @@
 """Manages a VXLAN device and its routes, neighbors and forwarding entries (RFC 7348)."""
 
+import hashlib
+import socket
 from ipaddress import ip_interface
 from itertools import pairwise
 
@@ -7,6 +9,11 @@ from k8sfromscratch.core.network.overlay_entries import Changes, Entries
 from k8sfromscratch.linux.command import run_command
 from k8sfromscratch.linux.host_routes import read_routes
 from k8sfromscratch.linux.iproute import find_device, read_addresses, read_entries, remove_device, run_batch
+
+
+def derive_mac(hostname: str, local_ip: str) -> str:
+    """Returns a locally administered address. udev would derive one from /etc/machine-id, which cloned machines share."""
+    return "02:" + hashlib.sha256(f"{hostname} {local_ip}".encode()).digest()[:5].hex(":")
 
 
 class VxlanDevice:
@@ -32,7 +39,8 @@ class VxlanDevice:
         if "vxlan" not in link or not parameters.items() <= link.items():
             await remove_device(self.name)
             words = [word for pair in parameters.items() for word in pair]
-            await run_command("ip", "link", "add", self.name, "type", "vxlan", *words, "dev", uplink, "nolearning")
+            created = (self.name, "address", derive_mac(socket.gethostname(), local_ip))
+            await run_command("ip", "link", "add", *created, "type", "vxlan", *words, "dev", uplink, "nolearning")
             link = await self._read_link()
         self.index, self.mac = find_device(self.name) or 0, link["link/ether"]
         wanted, device = ip_interface(address), ("dev", self.name)

@@ -69,7 +69,8 @@ def _parse_entry(found: dict[str, Any]) -> Entry:
     values = {field.name: found[field.name] for field in fields(Entry)}
     stored = values["origin"]
     origin = Origin(stored["inputs"], stored["commit"], tuple(stored["uncommitted"]))
-    return Entry(**values | {"origin": origin, "changes": tuple(map(tuple, values["changes"]))})
+    values |= {"origin": origin, "changes": tuple(map(tuple, values["changes"]))}
+    return Entry(**values)
 
 
 def format_entries(entries: Sequence[Entry]) -> str:
