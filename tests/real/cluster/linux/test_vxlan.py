@@ -14,10 +14,10 @@ from k8sfromscratch.linux.host_routes import DeviceError, HostRoutes
 NAMESPACE = f"kfs-test-vxlan-{os.getpid()}"
 
 SCRIPT = """
-import asyncio, json, sys
+import asyncio, json, socket, sys
 from k8sfromscratch.core.network.overlay_entries import Peer, build_entries, compute_changes
 from k8sfromscratch.linux.host_routes import HostRoutes
-from k8sfromscratch.linux.vxlan import VxlanDevice
+from k8sfromscratch.linux.vxlan import VxlanDevice, derive_mac
 
 version, name, CIDR, subnets, nodes = json.loads(sys.argv[1])
 
@@ -31,9 +31,10 @@ async def main():
     first = build_entries([Peer("b", subnets[1], nodes[1], "aa:bb:cc:dd:ee:02"), Peer("c", subnets[2], nodes[2], "aa:bb:cc:dd:ee:03")])
     await device.apply(compute_changes(await device.present(CIDR), first))
     assert compute_changes(await device.present(CIDR), first).empty
-    mac = device.mac
+    assert device.mac == derive_mac(socket.gethostname(), nodes[0]) != derive_mac(socket.gethostname(), nodes[1])
+    index = device.index
     await device.ensure(**settings)
-    assert device.mac == mac, "a second ensure made the device anew"
+    assert device.index == index, "a second ensure made the device anew"
     assert compute_changes(await device.present(CIDR), first).empty
     second = build_entries([Peer("b", subnets[1], nodes[3], "aa:bb:cc:dd:ee:09")])
     await device.apply(compute_changes(await device.present(CIDR), second))
