@@ -92,7 +92,8 @@ def _parse_setting(document: Document) -> Terraform:
 @cache
 def _read_output(setting: Terraform) -> Any:
     """Asks only for this output, because others can be secrets. Raises ProvisioningError and ValueError."""
-    program = setting.program or next((name for name in PROGRAMS if shell.is_installed(name)), None)
+    installed = next(filter(shell.is_installed, PROGRAMS), None)
+    program = setting.program or installed
     if program is None:
         raise ValueError("neither tofu nor terraform is on PATH: install one of them")
     variables = {**os.environ, "CHECKPOINT_DISABLE": "1"}  # no check for updates
