@@ -5,7 +5,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 LAB_PACKAGES := e2fsprogs systemd-container iproute2 nftables openssh-client
 # Programs that the tests need: upstream's etcd, containerd, packet captures and others.
-TEST_PACKAGES := $(LAB_PACKAGES) mmdebstrap debian-archive-keyring age etcd-server etcd-client containerd docker.io runc containernetworking-plugins iptables conntrack curl openssl tcpdump patch \
+TEST_PACKAGES := $(LAB_PACKAGES) mmdebstrap debian-archive-keyring age etcd-server etcd-client containerd docker.io runc containernetworking-plugins iptables conntrack curl openssl tcpdump patch git \
 	btrfs-progs busybox-static skopeo qemu-utils nginx libnginx-mod-http-lua libnginx-mod-stream chromium wireguard-tools wireguard-go
 BENCH_PACKAGES := $(LAB_PACKAGES) etcd-server nghttp2-client wrk conntrack nginx libnginx-mod-http-lua libnginx-mod-stream
 LIBVIRT_PACKAGES := e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils libvirt-daemon-system libvirt-daemon-driver-qemu libvirt-clients dnsmasq-base iptables

@@ -29,6 +29,7 @@ FIXED_ARGUMENTS = {
     "provisioning/operations/units.py: hash_file",
     "provisioning/manifests/objects.py: _render",
     "provisioning/manifests/objects.py: _render_kustomization",
+    "provisioning/manifests/waiting.py: index",
     "provisioning/model/composition/terraform.py: _read_output",
 }
 """Functions that may use `functools.cache`, because no client chooses their arguments, or unknown ones raise an error."""

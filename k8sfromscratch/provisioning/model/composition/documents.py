@@ -83,7 +83,8 @@ def _index(document: Document, root: yaml.Node) -> Document:
     for _, _, node in yaml_12.walk(root):
         if isinstance(node, yaml.SequenceNode):
             node.value = [item for item in node.value if not sops.is_comment(item.value)]
-    nodes = [entry for entry in yaml_12.walk(root) if not entry[0] or entry[0][0] in document.values]
+    names = {*map(str, document.values)}
+    nodes = [entry for entry in yaml_12.walk(root) if not entry[0] or entry[0][0] in names]
     places = {location: f"{document.path}:{line}" for location, line, _ in nodes}
     scalars = {location: node for location, _, node in nodes if isinstance(node, yaml.ScalarNode)}
     may_have_tokens = sops.has_inner_document(document.values)

@@ -1,7 +1,7 @@
 """The field `terraform`: reads `masters` and `workers` from an output of Terraform or OpenTofu.
 
 The output is an object with these two groups. A group lists machines as the cluster file does, or as pyinfra's connector
-`@terraform` expects them. It can also map names to machines, as `for_each` produces them:
+`@terraform` expects them. It can also map names to machines, as a loop over resources produces them:
 
     masters = [{ name = "master-1", address = "192.0.2.11" }]
     workers = { a = "192.0.2.21", b = { ssh_hostname = "192.0.2.22", ssh_user = "admin" } }

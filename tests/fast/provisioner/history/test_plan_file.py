@@ -21,7 +21,7 @@ SCOPE = Scope(True, ("masters",), {"allow_outdated": True})
 
 @pytest.fixture
 def file(tmp_path: Path) -> Path:
-    plan = Plan((replace(CHANGE, diff="+hunter2"), Change(THIS_HOST, "create", "/home/ann/pki")))
+    plan = Plan((replace(CHANGE, diff="+hunter2"), Change(THIS_HOST, "create", "/srv/ann/pki")))
     plan_file.write_plan(tmp_path / "plan.json", "shop", SCOPE, Planned(plan, BASIS))
     return tmp_path / "plan.json"
 

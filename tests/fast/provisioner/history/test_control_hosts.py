@@ -18,7 +18,20 @@ from k8sfromscratch.provisioning.users import rights, users
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import Site
 from tests.support.provisioner.on_fakes.colleagues import add_colleague, read_history
-from tests.support.provisioner.on_fakes.fixtures import back_up, build_restore, refuse, rotate, rotate_completely
+from tests.support.provisioner.on_fakes.fixtures import (
+    _caches,
+    back_up,
+    build_restore,
+    empty,
+    names,
+    refuse,
+    rotate,
+    rotate_completely,
+    site,
+    three,
+)
+
+__all__ = ["_caches", "empty", "names", "site", "three"]
 
 
 @pytest.fixture
