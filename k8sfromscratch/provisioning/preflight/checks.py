@@ -18,7 +18,12 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.findings import advise_on_lost, describe_lost_quorum
 from k8sfromscratch.provisioning.model.decisions.membership import list_unread_masters
-from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, check_downgrade, check_version
+from k8sfromscratch.provisioning.model.decisions.rollout import (
+    APISERVER,
+    check_downgrade,
+    check_masters_first,
+    check_version,
+)
 from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster, refuse
 from k8sfromscratch.provisioning.preflight.requirements import (
     UPGRADE_MB,
@@ -65,7 +70,7 @@ def _check_all(deployment: Deployment) -> None:
     if not deployment.is_before_restore:
         results = [_check_version(machine) for machine in deployment.active if not machine.problems]
         refuse([problem for problem in results if problem])
-    refuse(_check_downgrade(deployment))
+    refuse(_check_downgrade(deployment) or _check_masters_first(deployment))
 
 
 def _explain_outage(cluster: ObservedCluster, down: Sequence[Machine]) -> list[str]:
@@ -114,6 +119,14 @@ def _check_downgrade(deployment: Deployment) -> list[str]:
             if current and (problem := check_downgrade(master.name, current, usable[0].wanted_release)):
                 return [problem]
     return []
+
+
+def _check_masters_first(deployment: Deployment) -> list[str]:
+    releases = {master.name: master.installation.release for master in deployment.masters if not master.is_active}
+    skipped = {name: found.current for name, found in releases.items() if found.current and found.is_in_use}
+    worker = next((machine for machine in deployment.active if not machine.is_master and not machine.problems), None)
+    problem = check_masters_first(worker.name, worker.wanted_release, skipped) if worker and skipped else None
+    return [problem] if problem else []
 
 
 def build_requirements(machine: Machine, *, has_fixed_ranges: bool) -> Requirements:

@@ -1,10 +1,16 @@
-"""Runs a program with a proxy on localhost, if it cannot have its own network. One port serves SOCKS5 and HTTP."""
+"""Runs a program with a proxy on localhost, if it cannot have its own network. One port serves SOCKS5 and HTTP.
+
+Each user of the computer can connect to the port, so it needs a password, which only the program's environment contains.
+"""
 
 import asyncio
+import base64
 import contextlib
 import os
+import secrets
+import subprocess
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_address
@@ -22,6 +28,12 @@ from k8sfromscratch.tools.develop.session import Session, report
 
 _SOCKS, _CONNECT, _IPV4, _NAME, _IPV6 = 5, 1, 1, 3, 4
 _SUCCEEDED, _HOST_UNREACHABLE, _NOT_SUPPORTED = 0, 4, 7
+_PASSWORD, _NO_METHOD = 2, 0xFF
+_USER = b"kfs"
+_CHALLENGE = (
+    b'HTTP/1.1 407 Proxy Authentication Required\r\nProxy-Authenticate: Basic realm="kfs"\r\n'
+    b"Content-Length: 0\r\nConnection: close\r\n\r\n"
+)
 
 
 async def start_with_proxy(
@@ -29,14 +41,16 @@ async def start_with_proxy(
 ) -> asyncio.subprocess.Process:
     """Starts the program with the usual variables for proxies. The proxy works until `stack` ends. Raises Fatal."""
     tasks = await stack.enter_async_context(Tasks())
-    server = await listen(tasks, partial(serve_proxy, session), host="127.0.0.1", port=0)
+    login = _USER + b":" + secrets.token_hex(16).encode()
+    server = await listen(tasks, partial(serve_proxy, session, login), host="127.0.0.1", port=0)
     stack.callback(server.close)
     address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
-    report(f"the SOCKS5 and HTTP proxy is {address}")
+    report(f"the SOCKS5 and HTTP proxy is {address}, and $ALL_PROXY has its password")
+    address = f"{login.decode()}@{address}"
     proxies = {"http_proxy": f"http://{address}", "https_proxy": f"http://{address}"}
     proxies |= {"all_proxy": f"socks5h://{address}", "no_proxy": "localhost,127.0.0.1,::1"}
     proxies |= {name.upper(): value for name, value in proxies.items()}
-    root = stack.enter_context(tempfile.TemporaryDirectory(prefix="kfs-")) if container.mounts else ""
+    root = stack.enter_context(_create_folder()) if container.mounts else ""
     for path, files in sorted(container.mounts.items()):
         write_files(Path(root + path), files)
     if root:
@@ -49,19 +63,38 @@ async def start_with_proxy(
         raise Fatal(f"cannot run {command[0]}: {getattr(error, 'strerror', error)}") from error
 
 
-async def serve_proxy(session: Session, client: Tcp) -> None:
+@contextlib.contextmanager
+def _create_folder() -> Iterator[str]:
+    """Yields a folder for Secrets. A shell deletes it when its input ends, and thus also if this process is killed."""
+    folder = tempfile.mkdtemp(prefix="kfs-")
+    words = ["/bin/sh", "-c", 'read -r _; rm -rf "$0"', folder]
+    with subprocess.Popen(words, stdin=subprocess.PIPE, start_new_session=True):
+        yield folder
+
+
+async def serve_proxy(session: Session, login: bytes, client: Tcp) -> None:
+    """`login` is `USER:PASSWORD`. The first request of a connection must contain it."""
     received = bytearray()
     await _fill(client, received, 1)
     if received[0] == _SOCKS:
-        return await _serve_socks(session, client, received)
-    await _fill(client, received, len(b"CONNECT "))
+        return await _serve_socks(session, login, client, received)
+    while b"\r\n\r\n" not in received and len(received) < CHUNK_BYTES:
+        await _fill(client, received, len(received) + 1)
+    head, _, rest = bytes(received).partition(b"\r\n\r\n")
+    if not _has_login(head, login):
+        return await client.write(_CHALLENGE)
     try:
-        if received.startswith(b"CONNECT "):
-            await _serve_connect(session, client, received)
+        if head.startswith(b"CONNECT "):
+            await _serve_connect(session, client, head, rest)
         else:
             await route_requests(client, partial(_choose_server, session), bytes(received))
     except (NotHttp, ValueError) as error:
         await client.write(build_error(400, "Bad Request", f"this is a proxy: {error}"))
+
+
+def _has_login(head: bytes, login: bytes) -> bool:
+    lines = (line for line in head.splitlines() if line.lower().startswith(b"proxy-authorization:"))
+    return any(secrets.compare_digest(line.split()[-1], base64.b64encode(login)) for line in lines)
 
 
 @dataclass(frozen=True)
@@ -82,10 +115,7 @@ def _choose_server(session: Session, request: h11.Request) -> tuple[bytes, list[
     return path if path.startswith(b"/") else b"/" + path, [_Server(session, url.hostname, url.port or 80)]
 
 
-async def _serve_connect(session: Session, client: Tcp, received: bytearray) -> None:
-    while b"\r\n\r\n" not in received and len(received) < CHUNK_BYTES:
-        await _fill(client, received, len(received) + 1)
-    head, _, rest = bytes(received).partition(b"\r\n\r\n")
+async def _serve_connect(session: Session, client: Tcp, head: bytes, rest: bytes) -> None:
     url = urlsplit(f"//{head.split(b' ')[1].decode('ascii')}")
     if not url.hostname or not url.port:
         raise ValueError("CONNECT needs a host and a port")
@@ -98,8 +128,8 @@ async def _serve_connect(session: Session, client: Tcp, received: bytearray) -> 
         await splice(client, server, rest)
 
 
-async def _serve_socks(session: Session, client: Tcp, received: bytearray) -> None:
-    """Serves the command CONNECT without authentication (RFC 1928)."""
+async def _serve_socks(session: Session, login: bytes, client: Tcp, received: bytearray) -> None:
+    """Serves the command CONNECT (RFC 1928), with a password (RFC 1929)."""
 
     async def take(size: int) -> bytes:
         await _fill(client, received, size)
@@ -111,9 +141,15 @@ async def _serve_socks(session: Session, client: Tcp, received: bytearray) -> No
         await client.write(bytes((_SOCKS, code, 0, _IPV4)) + bytes(6))
 
     methods = await take((await take(2))[1])
-    if 0 not in methods:
-        return await client.write(bytes((_SOCKS, 0xFF)))
-    await client.write(bytes((_SOCKS, 0)))
+    if _PASSWORD not in methods:
+        return await client.write(bytes((_SOCKS, _NO_METHOD)))
+    await client.write(bytes((_SOCKS, _PASSWORD)))
+    user = await take((await take(2))[1])
+    password = await take((await take(1))[0])
+    is_accepted = secrets.compare_digest(user + b":" + password, login)
+    await client.write(bytes((1, not is_accepted)))
+    if not is_accepted:
+        return None
     _, command, _, kind = await take(4)
     if command != _CONNECT or kind not in (_IPV4, _NAME, _IPV6):
         return await reply(_NOT_SUPPORTED)

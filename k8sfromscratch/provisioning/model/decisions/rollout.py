@@ -105,6 +105,19 @@ def check_downgrade(name: str, installed: Release, wanted: Release) -> str | Non
     )
 
 
+def check_masters_first(worker: str, wanted: Release, skipped: Mapping[str, Release]) -> str | None:
+    """Returns the problem if a worker would be newer than an apiserver. `skipped` has the masters outside of the run."""
+    older = [
+        name for name, release in skipped.items() if parse_version(release.version) < parse_version(wanted.version)
+    ]
+    if not older:
+        return None
+    return Code.VERSION_UNSUPPORTED.mark(
+        f"{worker} would get {wanted.version} while {older[0]} runs {skipped[older[0]].version}, and no node may be newer"
+        " than an apiserver: include all masters in --limit, or upgrade them first"
+    )
+
+
 def order_machines(masters: Sequence[str], workers: Sequence[str], is_healthy: Mapping[str, bool]) -> list[str]:
     """Returns the order of an upgrade. Masters whose member of etcd is not healthy come first, because their restart
     costs no vote and may repair them.

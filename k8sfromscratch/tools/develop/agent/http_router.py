@@ -100,7 +100,8 @@ async def _exchange(client: _Peer, server: _Peer, request: h11.Request, target: 
     # h11 sends only HTTP/1.1, which requires this header.
     host = [] if any(name == b"host" for name, _ in request.headers) else [(b"Host", b"localhost")]
     if host or target != request.target or request.http_version != b"1.1":
-        request = h11.Request(method=request.method, target=target, headers=host + request.headers.raw_items())
+        headers = [pair for pair in request.headers.raw_items() if pair[0].lower() != b"proxy-authorization"]
+        request = h11.Request(method=request.method, target=target, headers=host + headers)
     head = server.http.send(request)
     if not any(name in (b"content-length", b"transfer-encoding") for name, _ in request.headers):
         await _pass_message(client, server, head)

@@ -65,6 +65,13 @@ def test_a_rotation_is_due_until_all_parts_are_replaced(three: Site) -> None:
     assert three.notes == ""
 
 
+def test_no_worker_is_upgraded_before_a_master(site: Site) -> None:
+    site.release = NEXT_RELEASE
+    refuse(site, naming(Code.VERSION_UNSUPPORTED, "worker-1", "master-1", "--limit"), without=["master-1"])
+    site.apply(without=["worker-1"])
+    site.apply(without=["master-1"])
+
+
 def test_an_older_release_needs_the_users_consent(site: Site) -> None:
     file, site.release = back_up(site), NEXT_RELEASE
     site.apply()

@@ -1,6 +1,7 @@
 """A program reaches the cluster through its private network or the proxy, and gets the container's files."""
 
 import asyncio
+import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -144,3 +145,35 @@ def test_the_proxy_serves_http_connect_and_socks(needs, capfd) -> None:
 
     uvloop.run(check())
     assert capfd.readouterr().out == "podhostpod\n" * 3 + "kfs: cannot connect: Connection refused\nblue\n123"
+
+
+def test_the_proxy_needs_its_password(needs, capfd) -> None:
+    needs("curl")
+
+    async def check() -> None:
+        async with run_agent() as local:
+            script = f"""
+                for login in "" kfs:guess@; do for way in "--proxy http" "--proxytunnel --proxy http" "--proxy socks5h"; do
+                    curl -fs $way://$login${{ALL_PROXY#*@}} http://web.shop:{local.pods_port} || echo refused
+                done; done
+            """
+            await run_script(local, start_with_proxy, script)
+            assert not local.paths.get("pod")
+
+    uvloop.run(check())
+    assert capfd.readouterr().out == "refused\n" * 6
+
+
+def test_a_killed_command_leaves_no_secret() -> None:
+    code = """
+from k8sfromscratch.tools.develop.proxy import _create_folder
+with _create_folder() as folder:
+    open(folder + "/secret", "w").close()
+    print(folder, flush=True)
+    input()
+"""
+    with subprocess.Popen([sys.executable, "-c", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as command:
+        folder = Path(command.stdout.readline().decode().strip())
+        assert (folder / "secret").exists()
+        command.kill()
+    uvloop.run(wait_until(lambda: not folder.exists()))
