@@ -6,9 +6,9 @@ A client sends the same queries to both in turns, with up to 32 at the same time
 server, so other load on the machine matters little. Without `coredns` in PATH, only our server is measured. Exits with 1
 if one processor answers fewer than 20,000 queries of the cluster's names or of cached names in a second.
 
-We open a new socket for each forwarded query, so that a forged response must guess its port. The sockets and the event
-loop need a sixth of our time. A cached name's response lasts for one second, until its TTL changes. That row therefore
-falls sharply on a busy machine.
+Both forward to a third process, whose time does not count. We open a new socket for each forwarded query, so that a forged
+response must guess its port; CoreDNS reuses its sockets. A cached name's response lasts for one second, until its TTL
+changes. That row therefore falls sharply on a busy machine.
 """
 
 import argparse
@@ -36,6 +36,7 @@ ROWS = (
     Row("new", "new names, which are forwarded", "/s"),
 )
 NAMES = 1_000
+NEW_NAMES = 5_000
 START_S = 60.0
 COREFILE = """
 .:{port} {{
@@ -48,6 +49,8 @@ COREFILE = """
     cache 300 example
     loadbalance
 }}
+"""
+OTHER_COREFILE = """
 .:{other} {{
     template IN A {{
         answer "{{{{ .Name }}}} 300 IN A 192.0.2.1"
@@ -87,8 +90,15 @@ def list_questions(turn: int) -> dict[str, list[bytes]]:
         "cluster": build_packets([("web", "default", "svc", "cluster", "local")]),
         "endpoints": build_packets([("db", "default", "svc", "cluster", "local")]),
         "cached": build_packets([(f"n{i}", "example") for i in range(NAMES)]),
-        "new": build_packets([(f"n{i}", f"t{turn}", "example") for i in range(NAMES)]),
+        "new": build_packets([(f"n{i}", f"t{turn}", "example") for i in range(NEW_NAMES)]),
     }
+
+
+def connect(port: int) -> socket.socket:
+    client = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    client.settimeout(1.0)
+    client.connect(("127.0.0.1", port))
+    return client
 
 
 def ask(client: socket.socket, packets: list[bytes], count: int) -> None:
@@ -145,22 +155,23 @@ def main() -> int:
         (folder / "services.yaml").write_text(SERVICES)
         cluster.apply(folder / "services.yaml")
         log = stack.enter_context((folder / "log").open("wb"))
-        commands = {
-            "ours": [*server_python(), "-m", "k8sfromscratch.components.dns", f"--kubeconfig={cluster.kubeconfig}"]
-        }
+        ours = [*server_python(), "-m", "k8sfromscratch.components.dns", f"--kubeconfig={cluster.kubeconfig}"]
+        commands, other = {"ours": ours}, free_port()
+        (folder / "Corefile").write_text(OTHER_COREFILE.format(other=other))
+        stack.enter_context(process([*ours, f"--conf={folder / 'Corefile'}", "--http-endpoints=false"], log))
+        with connect(other) as client:
+            wait_until_ready(client, folder / "log")
         if (coredns := shutil.which("coredns")) is not None:
             commands["CoreDNS"] = [coredns]
         servers: dict[str, tuple[socket.socket, int]] = {}
         for name, command in commands.items():
-            port, other = free_port(), free_port()
+            port = free_port()
             option = f"kubeconfig {cluster.kubeconfig}" if name == "CoreDNS" else ""
             corefile = folder / f"Corefile-{name}"
             corefile.write_text(COREFILE.format(port=port, other=other, kubeconfig=option))
             flag = ["-conf", str(corefile)] if name == "CoreDNS" else [f"--conf={corefile}"]
             running = stack.enter_context(process([*command, *flag], log))
-            client = stack.enter_context(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
-            client.settimeout(1.0)
-            client.connect(("127.0.0.1", port))
+            client = stack.enter_context(connect(port))
             wait_until_ready(client, folder / "log")
             servers[name] = client, running.pid
         runs: dict[str, list[Figures]] = {name: [] for name in servers}

@@ -12,17 +12,25 @@ from k8sfromscratch.core.protocols.dns.forwarding import Upstream
 DATAGRAM_MAX_BYTES = 65535
 
 
-async def exchange_by_udp(upstream: Upstream, packet: bytes) -> bytes:
-    """Returns the response with the query's identifier. Raises OSError."""
+async def exchange_by_udp(upstream: Upstream, packet: bytes, timeout_s: float) -> bytes:
+    """Returns the response with the query's identifier. Raises OSError, which includes TimeoutError."""
     loop = asyncio.get_running_loop()
     response: asyncio.Future[bytes] = loop.create_future()
     with _connect(upstream) as udp:
         udp.send(packet)
-        loop.add_reader(udp.fileno(), _receive, udp, packet[:2], response)
+        descriptor = udp.fileno()
+        loop.add_reader(descriptor, _receive, udp, packet[:2], response)
+        timer = loop.call_later(timeout_s, _expire, response)  # a third of the cost of `asyncio.timeout`
         try:
             return await response
         finally:
-            loop.remove_reader(udp.fileno())
+            timer.cancel()
+            loop.remove_reader(descriptor)
+
+
+def _expire(response: asyncio.Future[bytes]) -> None:
+    if not response.done():
+        response.set_exception(TimeoutError())
 
 
 def _connect(upstream: Upstream) -> socket.socket:

@@ -7,15 +7,18 @@ down, one of them is asked anyway, because the checks can be wrong.
 import asyncio
 import logging
 import ssl
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+
+from prometheus_client import Histogram
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
 from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.dns.exchange import ConnectionPool, build_tls_context
 from k8sfromscratch.components.dns.metrics import DnsMetrics
+from k8sfromscratch.core.protocols.dns.encoded import Encoded, scan_answer
 from k8sfromscratch.core.protocols.dns.forwarding import ForwardSettings, Upstream, order_upstreams
-from k8sfromscratch.core.protocols.dns.message import RCODE_NAMES, Answer, Query, build_query, parse_answer
+from k8sfromscratch.core.protocols.dns.message import RCODE_NAMES, TRUNCATED, Query, build_query
 from k8sfromscratch.core.protocols.dns.records import IN, NS
 
 log = logging.getLogger(__name__)
@@ -24,8 +27,7 @@ DEADLINE_S = 5.0
 """Time for all attempts of one query. Clients repeat a query after 5 s."""
 PASSES = 2
 """Each server is asked at most this often for one query."""
-NAME_EXPANSION = 16
-"""How many times larger a record becomes if its name is a pointer to the longest one."""
+CHECK_S = 1.0
 
 
 class ForwardError(Exception):
@@ -42,6 +44,8 @@ class _Server:
     pool: ConnectionPool
     fails: int = 0
     check: asyncio.Task[None] | None = None
+    durations: dict[int, Histogram] = field(default_factory=dict)
+    """Its series by response code, because `labels` is slow."""
 
 
 class Forwarder:
@@ -65,7 +69,7 @@ class Forwarder:
             if server.check is not None:
                 server.check.cancel()
 
-    async def forward(self, query: Query, *, tcp: bool) -> Answer:
+    async def forward(self, query: Query, *, tcp: bool) -> Encoded:
         """Returns the answer of the first server that has a usable one. Raises ForwardError."""
         settings = self.settings
         if not self._servers:
@@ -80,7 +84,7 @@ class Forwarder:
         finally:
             self._running -= 1
 
-    async def _ask_servers(self, query: Query, tcp: bool) -> Answer:
+    async def _ask_servers(self, query: Query, tcp: bool) -> Encoded:
         settings = self.settings
         healthy = [s for s in self._servers if not settings.max_fails or s.fails < settings.max_fails]
         if not healthy:
@@ -95,8 +99,7 @@ class Forwarder:
             if left_s <= 0:
                 break
             try:
-                async with asyncio.timeout(min(settings.read_timeout_s, left_s)):
-                    answer = await self._ask(server, query, tcp)
+                answer = await self._ask(server, query, tcp, min(settings.read_timeout_s, left_s))
             except (OSError, ValueError, asyncio.IncompleteReadError) as error:  # includes TimeoutError
                 errors.append(f"{server.upstream}: {str(error) or 'i/o timeout'}")
                 self._start_check(server)
@@ -108,27 +111,29 @@ class Forwarder:
             return last
         raise ForwardError("; ".join(dict.fromkeys(errors)))
 
-    async def _ask(self, server: _Server, query: Query, tcp: bool) -> Answer:
+    async def _ask(self, server: _Server, query: Query, tcp: bool, timeout_s: float) -> Encoded:
         """Raises OSError, ValueError or asyncio.IncompleteReadError."""
         settings, upstream = self.settings, server.upstream
         packet = build_query(query, self._env.rng.getrandbits(16))
         began_s = self._env.clock.monotonic()
         if upstream.is_tls or settings.uses_tcp or (tcp and not settings.prefers_udp):
-            answer = await self._ask_by_stream(server, packet, query)
+            answer = await self._ask_by_stream(server, packet, query, timeout_s)
         else:
-            answer = parse_answer(await exchange_by_udp(upstream, packet), query)
-            if answer.truncated and tcp:
-                answer = await self._ask_by_stream(server, packet, query)
-        code = RCODE_NAMES.get(answer.rcode, str(answer.rcode))
-        labels = self._metrics.proxy_duration.labels("forward", str(upstream), code)
-        labels.observe(self._env.clock.monotonic() - began_s)
+            answer = scan_answer(await exchange_by_udp(upstream, packet, timeout_s), query)
+            if tcp and answer.flags & TRUNCATED:
+                answer = await self._ask_by_stream(server, packet, query, timeout_s)
+        if answer.rcode not in server.durations:
+            code = RCODE_NAMES.get(answer.rcode, str(answer.rcode))
+            server.durations[answer.rcode] = self._metrics.proxy_duration.labels("forward", str(upstream), code)
+        server.durations[answer.rcode].observe(self._env.clock.monotonic() - began_s)
         return answer
 
-    async def _ask_by_stream(self, server: _Server, packet: bytes, query: Query) -> Answer:
-        response, is_reused = await server.pool.exchange(packet)
+    async def _ask_by_stream(self, server: _Server, packet: bytes, query: Query, timeout_s: float) -> Encoded:
+        async with asyncio.timeout(timeout_s):
+            response, is_reused = await server.pool.exchange(packet)
         counter = self._metrics.proxy_reused if is_reused else self._metrics.proxy_opened
         counter.labels("forward", str(server.upstream), "tcp-tls" if server.upstream.is_tls else "tcp").inc()
-        return await run_sized(len(response) * NAME_EXPANSION, parse_answer, response, query)
+        return await run_sized(len(response), scan_answer, response, query)
 
     def _start_check(self, server: _Server) -> None:
         if self.settings.max_fails and (server.check is None or server.check.done()):
@@ -141,11 +146,10 @@ class Forwarder:
         while True:
             packet = build_query(query, self._env.rng.getrandbits(16))
             try:
-                async with asyncio.timeout(1.0):
-                    if server.upstream.is_tls or settings.uses_tcp:
-                        await server.pool.exchange(packet)
-                    else:
-                        await exchange_by_udp(server.upstream, packet)
+                if server.upstream.is_tls or settings.uses_tcp:
+                    await asyncio.wait_for(server.pool.exchange(packet), CHECK_S)
+                else:
+                    await exchange_by_udp(server.upstream, packet, CHECK_S)
             except (OSError, ValueError, asyncio.IncompleteReadError):
                 server.fails += 1
                 self._metrics.proxy_failed_checks.labels("forward", str(server.upstream)).inc()

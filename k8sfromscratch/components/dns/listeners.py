@@ -84,9 +84,7 @@ class Listener:
             if stored is None or stored.until_s <= began_s:
                 if len(self._tasks) < UDP_TASKS_MAX and self._client_tasks[sender[0]] < CLIENT_TASKS_MAX:
                     self._client_tasks[sender[0]] += 1
-                    task = asyncio.create_task(self._answer_datagram(udp, data, sender))
-                    self._tasks.add(task)
-                    task.add_done_callback(self._tasks.discard)
+                    self._tasks.add(asyncio.create_task(self._answer_datagram(udp, data, sender)))
                 continue
             response = stored.versions[0] if stored.count == 1 else stored.next_version()
             with contextlib.suppress(OSError):  # the client is gone, or the buffer is full
@@ -97,6 +95,7 @@ class Listener:
         try:
             response = await self.router.respond(data, _client(sender, tcp=False))
         finally:
+            self._tasks.discard(asyncio.current_task())  # a callback would cost another step of the loop
             self._client_tasks[sender[0]] -= 1
             if not self._client_tasks[sender[0]]:
                 del self._client_tasks[sender[0]]

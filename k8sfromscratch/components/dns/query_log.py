@@ -9,7 +9,16 @@ from typing import Any
 from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.dns.decisions.settings import Consolidation, LogRule, Server
-from k8sfromscratch.core.protocols.dns.message import NOERROR, NXDOMAIN, RCODE_NAMES, Answer, Query
+from k8sfromscratch.core.protocols.dns.encoded import ANSWER, Encoded
+from k8sfromscratch.core.protocols.dns.message import (
+    AUTHENTIC,
+    AUTHORITATIVE,
+    NOERROR,
+    NXDOMAIN,
+    RCODE_NAMES,
+    TRUNCATED,
+    Query,
+)
 from k8sfromscratch.core.protocols.dns.names import find_zone, format_name
 from k8sfromscratch.core.protocols.dns.records import CLASS_NAMES, TYPE_NAMES
 
@@ -23,7 +32,7 @@ class LoggedQuery:
     """One query with its answer, for the log."""
 
     query: Query
-    answer: Answer
+    answer: Encoded
     remote: str
     port: int
     proto: str
@@ -38,7 +47,8 @@ def log_query(rules: tuple[LogRule, ...], entry: LoggedQuery) -> None:
     for rule in rules:
         if find_zone(entry.query.name, rule.zones) is None:
             continue
-        is_denial = answer.rcode == NXDOMAIN or (answer.rcode == NOERROR and not answer.records)
+        has_records = any(place.section == ANSWER for place in answer.places)
+        is_denial = answer.rcode == NXDOMAIN or (answer.rcode == NOERROR and not has_records)
         kind = "denial" if is_denial else "success" if answer.rcode == NOERROR else "error"
         if rule.classes & {kind, "all"}:
             log.info("%s", _format(rule.format, _build_fields(entry)))
@@ -53,11 +63,11 @@ def _build_fields(entry: LoggedQuery) -> Mapping[str, object]:
     query, answer = entry.query, entry.answer
     flags = {
         "qr": True,
-        "aa": answer.authoritative,
-        "tc": answer.truncated,
+        "aa": answer.flags & AUTHORITATIVE,
+        "tc": answer.flags & TRUNCATED,
         "rd": query.recursion_desired,
         "ra": True,
-        "ad": answer.authentic,
+        "ad": answer.flags & AUTHENTIC,
         "cd": query.checking_disabled,
     }
     return {

@@ -7,13 +7,11 @@ With the directive `loadbalance`, the stored response has as many versions as it
 address, and they take turns.
 """
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable
+from dataclasses import dataclass
 
 from k8sfromscratch.common.bounded_cache import BoundedCache
 from k8sfromscratch.components.dns.metrics import TIME_BUCKETS_S, ResponseTally
-from k8sfromscratch.core.protocols.dns.message import Answer
-from k8sfromscratch.core.protocols.dns.records import AAAA, MX, A, ResourceRecord
 
 STORE_BYTES_MAX = 16 * 1024**2
 RESPONSE_BYTES = 1000
@@ -106,20 +104,3 @@ class ResponseStore:
     def count(self) -> None:
         """Adds the responses since the last call to the metrics."""
         self.entries.count()
-
-
-def count_versions(answer: Answer) -> int:
-    """Returns the number of orders that `rotate` creates."""
-    return min(max(sum(record.type in (A, AAAA, MX) for record in answer.records), 1), VERSIONS_MAX)
-
-
-def rotate(answer: Answer, turn: int) -> Answer:
-    """Returns the answer with its addresses in another order. Other records come first, because resolvers need the
-    CNAME records before the addresses.
-    """
-    addresses = [record for record in answer.records if record.type in (A, AAAA, MX)]
-    if len(addresses) < 2:
-        return answer
-    others: Sequence[ResourceRecord] = [record for record in answer.records if record.type not in (A, AAAA, MX)]
-    turn %= len(addresses)
-    return replace(answer, records=[*others, *addresses[turn:], *addresses[:turn]])

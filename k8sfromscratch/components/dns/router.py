@@ -5,19 +5,18 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.components.dns.chain import Chain, Client, Reply
+from k8sfromscratch.components.dns.chain import Chain, Client, Reply, build_failure
 from k8sfromscratch.components.dns.metrics import DROPPED, DnsMetrics, ResponseLabels
 from k8sfromscratch.components.dns.query_log import LoggedQuery, log_query
-from k8sfromscratch.components.dns.reuse import ResponseStore, StoredResponse, count_versions, rotate
+from k8sfromscratch.components.dns.reuse import VERSIONS_MAX, ResponseStore, StoredResponse
+from k8sfromscratch.core.protocols.dns.encoded import build_response
 from k8sfromscratch.core.protocols.dns.message import (
     BADVERS,
     RCODE_NAMES,
     REFUSED,
     SERVFAIL,
     TCP_SIZE_BYTES,
-    Answer,
     Query,
-    build_answer,
     build_error,
     parse_query,
 )
@@ -52,11 +51,12 @@ class Router:
         zone, chain = self._find_chain(query.name)
         reply = await self._answer(query, client, chain)
         size_max = TCP_SIZE_BYTES if client.tcp else query.udp_size_bytes
-        answer, versions = reply.answer, 1
-        if chain is not None and chain.server.has_loadbalance:
-            versions = count_versions(answer)
-            answer = rotate(answer, self._env.rng.randrange(versions)) if versions > 1 else answer
-        response = build_answer(query, answer, size_max)
+        answer = reply.answer
+        is_balanced = chain is not None and chain.server.has_loadbalance and len(answer.places) > 1
+        addresses = answer.list_addresses(VERSIONS_MAX) if is_balanced else ()
+        if len(addresses) > 1:
+            answer = answer.rotate(addresses, self._env.rng.randrange(len(addresses)))
+        response = build_response(query, answer, size_max)
         tally = self._metrics.tally(
             ResponseLabels(
                 self.label,
@@ -82,34 +82,32 @@ class Router:
         elif chain is not None and reply.valid_s > 0 and not client.tcp and not query.dnssec_ok:
             stored = StoredResponse(
                 [response[2:]],
-                versions,
-                lambda turn: build_answer(query, rotate(answer, turn), size_max)[2:],
+                len(addresses) or 1,
+                lambda turn: build_response(query, answer.rotate(addresses, turn), size_max)[2:],
                 self._env.clock.monotonic() + reply.valid_s,
                 tally,
                 len(packet),
                 lambda hits: chain.count_hits(reply.cache_kind, hits) if reply.cache_kind else None,
             )
-            self.store.put(packet, stored, generation, len(answer.records))
+            self.store.put(packet, stored, generation, len(answer.places))
         return response
 
     async def resolve(self, query: Query, client: Client, aliases: tuple[Name, ...]) -> Reply:
         """Answers a query for the target of a CNAME record."""
         _, chain = self._find_chain(query.name)
-        return (
-            Reply(Answer(REFUSED, authoritative=False)) if chain is None else await chain.answer(query, client, aliases)
-        )
+        return build_failure(REFUSED) if chain is None else await chain.answer(query, client, aliases)
 
     async def _answer(self, query: Query, client: Client, chain: Chain | None) -> Reply:
         if query.edns_version:
-            return Reply(Answer(BADVERS))
+            return build_failure(BADVERS)
         if query.klass != IN or chain is None:
-            return Reply(Answer(REFUSED, authoritative=False))
+            return build_failure(REFUSED)
         try:
             return await chain.answer(query, client)
         except Exception:
             self._metrics.panics.inc()
             log.exception("answering %s failed", replace(query, asked=b""))
-            return Reply(Answer(SERVFAIL, authoritative=False))
+            return build_failure(SERVFAIL)
 
     def _find_chain(self, name: Name) -> tuple[Name | None, Chain | None]:
         """Returns the longest zone that contains the name, with its server block."""

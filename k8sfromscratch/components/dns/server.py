@@ -65,6 +65,7 @@ class DnsServer:
         self._chains: list[Chain] = []
         self._tasks: set[asyncio.Task[None]] = set()
         self._serial = int(env.clock.now().timestamp())
+        self.metrics.before_read.append(self._count_caches)
 
     def forget_responses(self) -> None:
         """Forgets the stored responses, because data has changed."""
@@ -184,6 +185,10 @@ class DnsServer:
             task.cancel()
         for chain in self._chains:
             chain.close()
+
+    def _count_caches(self) -> None:
+        for chain in self._chains:
+            chain.count()
 
     def _count_plugins(self) -> None:
         self.metrics.plugins.clear()

@@ -11,16 +11,9 @@ from pathlib import Path
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
 from k8sfromscratch.core.containers.names import parse_resolv_conf
+from k8sfromscratch.core.protocols.dns.encoded import parse_answer
 from k8sfromscratch.core.protocols.dns.forwarding import Upstream
-from k8sfromscratch.core.protocols.dns.message import (
-    NOERROR,
-    NXDOMAIN,
-    RCODE_NAMES,
-    Answer,
-    Query,
-    build_query,
-    parse_answer,
-)
+from k8sfromscratch.core.protocols.dns.message import NOERROR, NXDOMAIN, RCODE_NAMES, Answer, Query, build_query
 from k8sfromscratch.core.protocols.dns.names import parse_name
 from k8sfromscratch.core.protocols.dns.records import AAAA, IN, A
 
@@ -119,8 +112,7 @@ class ExternalNames:
         for server in [*(self._servers or _read_servers())] * PASSES:
             packet = build_query(query, self._env.rng.getrandbits(16))
             try:
-                async with asyncio.timeout(ANSWER_S):
-                    answer = parse_answer(await exchange_by_udp(server, packet), query)
+                answer = parse_answer(await exchange_by_udp(server, packet, ANSWER_S), query)
             except (OSError, ValueError) as error:
                 last = error
                 continue

@@ -12,6 +12,7 @@ from pathlib import Path
 from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
 from k8sfromscratch.core.containers.names import parse_resolv_conf
 from k8sfromscratch.core.protocols.dns import message
+from k8sfromscratch.core.protocols.dns.encoded import build_answer
 from k8sfromscratch.core.protocols.dns.forwarding import Upstream
 from k8sfromscratch.core.protocols.dns.names import is_below, parse_name
 from k8sfromscratch.core.protocols.dns.records import FormatError
@@ -63,5 +64,5 @@ class NameServer:
                 with contextlib.suppress(OSError):
                     if is_tcp:
                         return await exchange(dial(server, 53), packet, EXCHANGE_TIMEOUT_S)
-                    return await asyncio.wait_for(exchange_by_udp(Upstream(server), packet), EXCHANGE_TIMEOUT_S)
-        return message.build_answer(query, answer, size_max)
+                    return await exchange_by_udp(Upstream(server), packet, EXCHANGE_TIMEOUT_S)
+        return build_answer(query, answer, size_max)

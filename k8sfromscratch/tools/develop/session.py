@@ -8,6 +8,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.core.protocols.dns import message
+from k8sfromscratch.core.protocols.dns.encoded import parse_answer
 from k8sfromscratch.core.protocols.dns.names import parse_name
 from k8sfromscratch.core.protocols.dns.records import AAAA, IN, A, FormatError
 from k8sfromscratch.tools.develop.agent.streams import Stream, dial, splice
@@ -80,7 +81,7 @@ class Session:
         packet = message.build_query(query, query.ident)
         try:
             response = await exchange(self.dial_in_cluster(self.name_server, 53), packet, timeout_s)
-            return message.parse_answer(response, query)
+            return parse_answer(response, query)
         except (OSError, FormatError):
             return message.Answer(message.SERVFAIL, authoritative=False)
 

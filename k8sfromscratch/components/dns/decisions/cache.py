@@ -8,15 +8,23 @@ There are two caches, each with its own capacity and limits of the time to live 
 Truncated answers and answers with other errors than SERVFAIL are not cached. The caller passes the time in seconds.
 """
 
-from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from k8sfromscratch.common.bounded_cache import RecentCache, measure
+from k8sfromscratch.common.bounded_cache import RecentCache
 from k8sfromscratch.common.records import mutable_record, record
 from k8sfromscratch.core.protocols.dns.corefile import Directive, Line
-from k8sfromscratch.core.protocols.dns.message import NOERROR, NXDOMAIN, SERVFAIL, Answer, Query
-from k8sfromscratch.core.protocols.dns.names import Name, find_zone, is_below
+from k8sfromscratch.core.protocols.dns.encoded import ANSWER, AUTHORITY, Encoded
+from k8sfromscratch.core.protocols.dns.message import (
+    AUTHORITATIVE,
+    NOERROR,
+    NXDOMAIN,
+    SERVFAIL,
+    TRUNCATED,
+    TYPE_AND_CLASS,
+    Query,
+)
+from k8sfromscratch.core.protocols.dns.names import Name, find_zone
 from k8sfromscratch.core.protocols.dns.options import (
     parse_integer,
     parse_seconds,
@@ -24,14 +32,14 @@ from k8sfromscratch.core.protocols.dns.options import (
     take_args,
     unknown_option,
 )
-from k8sfromscratch.core.protocols.dns.records import ANY, CNAME, SOA, ResourceRecord
+from k8sfromscratch.core.protocols.dns.records import ANY, CNAME, SOA, encode_name
 
 SUCCESS, DENIAL = "success", "denial"
 SERVFAIL_MAX_S = 300
 ANSWER_BYTES = 2048
 """The size for which each place of the capacity has room. A tenant's server can send answers of 64 KiB."""
 RECORD_BYTES = 200
-"""The memory of a record without its texts."""
+"""The memory of a record's place."""
 RECORDS_MAX = 400
 """Larger answers are not cached. Storing and copying the 5,000 records of a tenant's answer would block the server."""
 
@@ -66,7 +74,7 @@ class CacheSettings:
 
 @mutable_record
 class _Entry:
-    answer: Answer
+    answer: Encoded
     stored_s: float
     ttl_s: float
     hits: int = 0
@@ -75,7 +83,7 @@ class _Entry:
 
 @record
 class CachedAnswer:
-    answer: Answer
+    answer: Encoded
     """Its records have the remaining TTL."""
     kind: str
     """`success` or `denial`."""
@@ -108,7 +116,7 @@ class ResponseCache:
             left_s = entry.stored_s + entry.ttl_s - now_s
             if left_s <= 0:
                 if left_s > -settings.stale_s:
-                    return CachedAnswer(_with_ttl(entry.answer, 0), kind, is_stale=True)
+                    return CachedAnswer(entry.answer.with_ttl(0), kind, is_stale=True)
                 continue
             if now_s - entry.last_hit_s > settings.prefetch_pause_s:
                 entry.hits = 0
@@ -119,12 +127,12 @@ class ResponseCache:
             if needs_prefetch:
                 entry.hits = 0  # one renewal is enough
             ttl_s = -int(-left_s // 1)  # rounded up: a new answer has its whole TTL
-            answer = entry.answer if settings.keeps_ttl else _with_ttl(entry.answer, ttl_s)
+            answer = entry.answer if settings.keeps_ttl else entry.answer.with_ttl(ttl_s)
             valid_s = 0.0 if settings.prefetch_hits else left_s - (ttl_s - 1)
             return CachedAnswer(answer, kind, needs_prefetch=needs_prefetch, valid_s=valid_s)
         return None
 
-    def put(self, query: Query, answer: Answer, now_s: float) -> Answer:
+    def put(self, query: Query, answer: Encoded, now_s: float) -> Encoded:
         """Stores the answer, if it can be cached. Returns it with the TTL that the client sees."""
         found = self._classify(query, answer)
         if found is None:
@@ -134,50 +142,43 @@ class ResponseCache:
         for other in self.entries.values():
             other.pop(key)
         # CoreDNS marks all cached answers as authoritative, because old C libraries discard others.
-        entry = _Entry(replace(answer, authoritative=True), now_s, ttl_s, last_hit_s=now_s)
-        records = (*answer.records, *answer.authority, *answer.additional)
-        entries.put(key, entry, sum(RECORD_BYTES + measure((record.name, record.data)) for record in records))
-        return answer if self.settings.keeps_ttl else _with_ttl(answer, int(ttl_s))
+        stored = Encoded(answer.rcode, answer.flags | AUTHORITATIVE, answer.packet, answer.places)
+        size_bytes = len(answer.packet) + RECORD_BYTES * len(answer.places)
+        entries.put(key, _Entry(stored, now_s, ttl_s, 0, now_s), size_bytes)
+        return answer if self.settings.keeps_ttl else answer.with_ttl(int(ttl_s))
 
-    def _classify(self, query: Query, answer: Answer) -> tuple[str, float] | None:
+    def _classify(self, query: Query, answer: Encoded) -> tuple[str, float] | None:
         """Returns the cache for an answer and its TTL, or None if it cannot be cached."""
         settings = self.settings
-        if answer.truncated or answer.rcode not in (NOERROR, NXDOMAIN, SERVFAIL):
+        if answer.flags & TRUNCATED or answer.rcode not in (NOERROR, NXDOMAIN, SERVFAIL):
             return None
         if answer.rcode == SERVFAIL:
             return (DENIAL, settings.servfail_s) if settings.servfail_s else None
-        if len(answer.records) + len(answer.authority) + len(answer.additional) > RECORDS_MAX:
+        if len(answer.places) > RECORDS_MAX:
             return None
-        kinds = {record.type for record in answer.records}
+        kinds = {place.type for place in answer.places if place.section == ANSWER}
         is_success = answer.rcode == NOERROR and bool(kinds & {query.type} or (kinds and query.type in (ANY, CNAME)))
         limits = settings.success if is_success else settings.denial
         if find_zone(query.name, limits.disabled) is not None:
             return None
-        soa = next((record for record in answer.authority if record.type == SOA), None)
-        if not is_success and soa is None:
-            return None  # nothing limits the time
-        ttls = [record.ttl_s for record in (*answer.records, *answer.authority, *answer.additional)]
-        if not is_success and soa is not None and isinstance(soa.data, tuple):
-            ttls.append(soa.data[-1])
+        ttls = [answer.read_ttl_s(place) for place in answer.places]
+        if not is_success:
+            soa = next((place for place in answer.places if (place.section, place.type) == (AUTHORITY, SOA)), None)
+            if soa is None:
+                return None  # nothing limits the time
+            ttls.append(int.from_bytes(answer.packet[soa.end - 4 : soa.end]))  # its field MINIMUM
         if min(ttls) == 0:
             return None
         return (SUCCESS if is_success else DENIAL), min(max(min(ttls), limits.ttl_min_s), limits.ttl_max_s)
 
 
-def _key(query: Query) -> object:
-    return query.name, query.type, query.klass, query.dnssec_ok, query.checking_disabled
-
-
-def _with_ttl(answer: Answer, ttl_s: int) -> Answer:
-    def change(records: Sequence[ResourceRecord]) -> list[ResourceRecord]:
-        return [ResourceRecord(record.name, record.type, ttl_s, record.data, record.klass) for record in records]
-
-    sections = change(answer.records), change(answer.authority), change(answer.additional)
-    return Answer(answer.rcode, *sections, answer.authoritative, answer.truncated, answer.authentic)
+def _key(query: Query) -> bytes:
+    options = bytes((query.dnssec_ok, query.checking_disabled))
+    return encode_name(query.name) + TYPE_AND_CLASS.pack(query.type, query.klass) + options
 
 
 def is_cached_zone(settings: CacheSettings, name: Name) -> bool:
-    return any(is_below(name, zone) for zone in settings.zones)
+    return find_zone(name, settings.zones) is not None
 
 
 def parse_cache(directive: Directive, zones: tuple[Name, ...]) -> CacheSettings:

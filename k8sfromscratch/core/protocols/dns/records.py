@@ -70,6 +70,9 @@ _LAYOUTS = {
 _UNCOMPRESSED = frozenset((SRV, DNAME))
 """Names in these records must not be compressed (RFC 2782, RFC 6672)."""
 _POINTERS_MAX = 32
+FIELDS = struct.Struct("!HHIH")
+"""They follow a record's name: its type, class and TTL, and the length of its data."""
+TTL_MAX_S = 0x7FFFFFFF
 
 
 class FormatError(ValueError):
@@ -94,10 +97,10 @@ class ResourceRecord:
     klass: int = IN
 
 
-def write_record(out: bytearray, record: ResourceRecord, offsets: dict[Name, int]) -> None:
-    """Appends a record to a message. `offsets` contains the position of each name in the message."""
+def write_record(out: bytearray, record: ResourceRecord, offsets: dict[Name, int]) -> int:
+    """Appends a record to a message, and returns the offset of its data. `offsets` has those of the message's names."""
     write_name(out, record.name, offsets)
-    out += struct.pack("!HHIH", record.type, record.klass, record.ttl_s, 0)
+    out += FIELDS.pack(record.type, record.klass, record.ttl_s, 0)
     start = len(out)
     data = record.data
     if record.type == A:
@@ -119,25 +122,19 @@ def write_record(out: bytearray, record: ResourceRecord, offsets: dict[Name, int
         assert isinstance(data, bytes), f"a record of type {record.type} needs bytes"
         out += data
     struct.pack_into("!H", out, start - 2, len(out) - start)
+    return start
 
 
-def read_record(packet: bytes, offset: int) -> tuple[ResourceRecord, int]:
-    """Returns the record at an offset, and the offset after it.
-
-    Raises FormatError, struct.error or IndexError.
-    """
-    labels, offset = read_name(packet, offset)
-    kind, klass, ttl, length = struct.unpack_from("!HHIH", packet, offset)
-    start, end = offset + 10, offset + 10 + length
-    if end > len(packet):
-        raise FormatError("a record reaches past the end")
+def read_record(packet: bytes, offset: int) -> ResourceRecord:
+    """Returns a record that `encoded.scan_answer` has found. Raises FormatError, struct.error or IndexError."""
+    name, offset = read_name(packet, offset)
+    kind, klass, ttl, length = FIELDS.unpack_from(packet, offset)
+    start, end = offset + FIELDS.size, offset + FIELDS.size + length
     data: object = packet[start:end]
-    if (kind, length) == (A, 4):
+    if kind == A:
         data = ".".join(map(str, packet[start:end]))
-    elif (kind, length) == (AAAA, 16):
+    elif kind == AAAA:
         data = str(ipaddress.IPv6Address(packet[start:end]))
-    elif kind in (A, AAAA):
-        raise FormatError("an address of the wrong length")
     elif kind == TXT:
         texts = []
         while start < end:
@@ -149,18 +146,19 @@ def read_record(packet: bytes, offset: int) -> tuple[ResourceRecord, int]:
         for field in layout:
             if field == "n":
                 inner, start = read_name(packet, start)
-                values.append(decode_labels(inner))
+                values.append(inner)
             else:
                 values += struct.unpack_from("!" + field, packet, start)
                 start += struct.calcsize("!" + field)
         if start != end:
             raise FormatError("a record's data has the wrong length")
         data = values[0] if layout == "n" else tuple(values)
-    return ResourceRecord(decode_labels(labels), kind, ttl & 0x7FFFFFFF, data, klass), end
+    return ResourceRecord(name, kind, ttl & TTL_MAX_S, data, klass)
 
 
-def decode_labels(labels: list[bytes]) -> Name:
-    return tuple(label.decode("latin-1") for label in labels)
+def encode_name(name: Name) -> bytes:
+    """Returns the name without compression."""
+    return "".join([chr(len(label)) + label for label in name]).encode("latin-1") + b"\0"
 
 
 def write_name(out: bytearray, name: Name, offsets: dict[Name, int]) -> None:
@@ -177,18 +175,18 @@ def write_name(out: bytearray, name: Name, offsets: dict[Name, int]) -> None:
     out += b"\0"
 
 
-def read_name(packet: bytes, offset: int) -> tuple[list[bytes], int]:
-    """Reads a name. Returns its labels and the offset after it.
+def read_name(packet: bytes, offset: int) -> tuple[Name, int]:
+    """Returns a name, and the offset after it.
 
     Each pointer must refer to an earlier offset, which prevents endless loops. Their number is limited, too.
     """
-    labels: list[bytes] = []
+    labels: list[str] = []
     end: int | None = None
     length_total = 0
     for _ in range(_POINTERS_MAX + 128):
         length = packet[offset]
         if length == 0:
-            return labels, end if end is not None else offset + 1
+            return tuple(labels), end if end is not None else offset + 1
         if length >= 0xC0:
             target = ((length & 0x3F) << 8) | packet[offset + 1]
             if target >= offset:
@@ -202,7 +200,7 @@ def read_name(packet: bytes, offset: int) -> tuple[list[bytes], int]:
         length_total += length + 1
         if len(label) < length or length_total > 254:
             raise FormatError("a name that is too long or cut off")
-        labels.append(label)
+        labels.append(label.decode("latin-1"))
         offset += 1 + length
     raise FormatError("a name of too many parts")
 

@@ -21,7 +21,7 @@ def server() -> Iterator[socket.socket]:
 
 async def start_exchange(server: socket.socket, packet: bytes) -> tuple[asyncio.Task[bytes], Any]:
     """Returns the exchange, and the address from which the server has received its query."""
-    exchange = asyncio.create_task(exchange_by_udp(Upstream(*server.getsockname()), packet))
+    exchange = asyncio.create_task(exchange_by_udp(Upstream(*server.getsockname()), packet, 60))
     received, sender = await asyncio.get_running_loop().sock_recvfrom(server, 512)
     assert received == packet
     return exchange, sender
@@ -48,6 +48,11 @@ def test_a_canceled_query_frees_its_port(server: socket.socket) -> None:
         exchange.cancel()
         await asyncio.wait([exchange])
         with pytest.raises(ConnectionRefusedError):
-            await exchange_by_udp(Upstream(*sender), b"02 query")
+            await exchange_by_udp(Upstream(*sender), b"02 query", 60)
 
     asyncio.run(run())
+
+
+def test_a_silent_server_causes_a_timeout(server: socket.socket) -> None:
+    with pytest.raises(TimeoutError):
+        asyncio.run(exchange_by_udp(Upstream(*server.getsockname()), b"01 query", 0.01))

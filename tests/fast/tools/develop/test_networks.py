@@ -22,7 +22,7 @@ __all__ = ["no_proxies"]
     ("name", "addresses"), [("shop.test", ["172.31.0.9"]), ("office.test", ["192.0.2.1"]), ("a.cluster.local", [])]
 )
 def test_this_computer_answers_for_foreign_names_that_the_cluster_lacks(name: str, addresses, monkeypatch) -> None:
-    async def answer_locally(server: object, packet: bytes) -> bytes:
+    async def answer_locally(server: object, packet: bytes, timeout_s: float) -> bytes:
         response = dns.message.make_response(dns.message.from_wire(packet))
         response.answer.append(dns.rrset.from_text(f"{name}.", 5, "IN", "A", "192.0.2.1"))
         return response.to_wire()

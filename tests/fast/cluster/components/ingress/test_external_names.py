@@ -5,8 +5,9 @@ from typing import Any
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.ingress.external_names import ExternalNames
+from k8sfromscratch.core.protocols.dns.encoded import build_answer
 from k8sfromscratch.core.protocols.dns.forwarding import Upstream
-from k8sfromscratch.core.protocols.dns.message import NXDOMAIN, SERVFAIL, Answer, build_answer, parse_query
+from k8sfromscratch.core.protocols.dns.message import NXDOMAIN, SERVFAIL, Answer, parse_query
 from k8sfromscratch.core.protocols.dns.names import format_name
 from k8sfromscratch.core.protocols.dns.records import CNAME, A, ResourceRecord
 

@@ -18,6 +18,7 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.api.selectors.labels import parse as parse_selector
 from k8sfromscratch.components.dns.decisions.zone import SRV_RECORDS_MAX, ClusterObjects, Zone, ZoneSettings
+from k8sfromscratch.core.protocols.dns import encoded
 from k8sfromscratch.core.protocols.dns import message as ours
 from k8sfromscratch.core.protocols.dns.names import parse_zones
 from k8sfromscratch.core.protocols.dns.records import A, FormatError, ResourceRecord
@@ -87,7 +88,7 @@ def ask(name: str, kind: str, *, size: int = 1232, zone: Zone = ZONE) -> dns.mes
     query = ours.parse_query(packet)
     answer = zone.answer(query)
     assert answer is not None, f"{name} is not the cluster's"
-    return dns.message.from_wire(ours.build_answer(query, answer, query.udp_size_bytes))
+    return dns.message.from_wire(encoded.build_answer(query, answer, query.udp_size_bytes))
 
 
 def texts(message: dns.message.Message) -> list[str]:
@@ -182,7 +183,7 @@ def test_an_srv_answer_has_few_more_records_than_fit_into_a_message() -> None:
     query = ours.parse_query(dns.message.make_query("web.default.svc.cluster.local", "SRV").to_wire())
     answer = zone.answer(query)
     assert answer is not None and len(answer.records) <= SRV_RECORDS_MAX
-    assert dns.message.from_wire(ours.build_answer(query, answer, 65535)).flags & dns.flags.TC
+    assert dns.message.from_wire(encoded.build_answer(query, answer, 65535)).flags & dns.flags.TC
 
 
 def test_addresses_outside_of_the_cluster_are_forwarded() -> None:
@@ -232,17 +233,17 @@ def test_large_answers_are_truncated_and_have_the_tc_bit() -> None:
     packet = dns.message.make_query("big.cluster.local", "A").to_wire()
     query = ours.parse_query(packet)
     many = [ResourceRecord(("big", "cluster", "local"), A, 5, f"10.0.{i}.1") for i in range(60)]
-    message = dns.message.from_wire(ours.build_answer(query, ours.Answer(records=many), query.udp_size_bytes))
+    message = dns.message.from_wire(encoded.build_answer(query, ours.Answer(records=many), query.udp_size_bytes))
     assert message.flags & dns.flags.TC
     assert len(texts(message)) == (512 - 12 - 23) // 16  # header, question, and records with a compressed name
-    whole = dns.message.from_wire(ours.build_answer(query, ours.Answer(records=many), 0xFFFF))
+    whole = dns.message.from_wire(encoded.build_answer(query, ours.Answer(records=many), 0xFFFF))
     assert len(texts(whole)) == 60 and not whole.flags & dns.flags.TC
 
 
 def test_the_answer_repeats_the_question_in_its_original_case() -> None:
     packet = dns.message.make_query("wEb.default.svc.cluster.local", "A").to_wire()
     query = ours.parse_query(packet)
-    assert b"\x03wEb" in ours.build_answer(query, ZONE.answer(query), 1232)
+    assert b"\x03wEb" in encoded.build_answer(query, ZONE.answer(query), 1232)
 
 
 @pytest.mark.parametrize(
@@ -271,7 +272,7 @@ def test_any_input_returns_a_query_or_raises_a_format_error(packet: bytes) -> No
     except FormatError:
         return
     answer = ZONE.answer(query) or ours.Answer(ours.REFUSED)
-    assert len(ours.build_answer(query, answer, query.udp_size_bytes)) <= query.udp_size_bytes
+    assert len(encoded.build_answer(query, answer, query.udp_size_bytes)) <= query.udp_size_bytes
 
 
 QUESTION = ours.Query(7, ("www", "example"), b"", A, 1, True, 512, edns=True)
@@ -282,8 +283,8 @@ def test_any_response_is_parsed_or_raises_a_format_error(packet: bytes) -> None:
     start = ours.build_query(QUESTION, 7)
     for response in (packet, b"\0\7\x81\x80" + start[4:6] + b"\0\1\0\1\0\1" + start[12:29] + packet):
         with suppress(FormatError):
-            answer = ours.parse_answer(response, QUESTION)
-            ours.build_answer(QUESTION, answer, 1232)
+            answer = encoded.parse_answer(response, QUESTION)
+            encoded.build_answer(QUESTION, answer, 1232)
 
 
 ZONE_FILE = """
@@ -307,9 +308,31 @@ def test_records_of_other_name_servers_are_repeated_unchanged() -> None:
         for line in ZONE_FILE.strip().splitlines()
     ]
     received = dns.message.from_wire(received.to_wire())  # compression can change the case of names
-    answer = ours.parse_answer(received.to_wire(), QUESTION)
-    sent = dns.message.from_wire(ours.build_answer(replace(QUESTION, asked=b"\3www\7example\0"), answer, 4096))
-    assert [rrset.to_text() for rrset in sent.answer] == [rrset.to_text() for rrset in received.answer]
+    question, scanned = replace(QUESTION, asked=b"\3www\7example\0"), encoded.scan_answer(received.to_wire(), QUESTION)
+    for answer in (scanned, encoded.encode_answer(QUESTION, encoded.decode_answer(scanned))):
+        sent = dns.message.from_wire(encoded.build_response(question, answer, 4096))
+        assert [rrset.to_text() for rrset in sent.answer] == [rrset.to_text() for rrset in received.answer]
+
+
+def test_a_forwarded_answer_is_rotated_aged_and_cut_as_bytes() -> None:
+    received = dns.message.make_response(dns.message.make_query("www.example", "A", use_edns=True, pad=128))
+    received.answer = [dns.rrset.from_text("www.example.", 300, "IN", "CNAME", "web.example.")]
+    for owner, first in (("web.example.", 1), ("other.example.", 101)):
+        received.answer += [dns.rrset.from_text(owner, 300, "IN", "A", f"192.0.2.{first + i}") for i in range(3)]
+    answer = encoded.scan_answer(received.to_wire(), QUESTION)
+    answer = answer.rotate(answer.list_addresses(64), 1).with_ttl(7)
+    question = ours.parse_query(dns.message.make_query("wWw.example", "A").to_wire())
+    whole = encoded.build_response(question, answer, 512)
+    sent = dns.message.from_wire(whole, one_rr_per_rrset=True)
+    assert [str(rrset[0]).rpartition(".")[2] for rrset in sent.answer] == ["", "2", "3", "1", "101", "102", "103"]
+    assert ({rrset.ttl for rrset in sent.answer}, sent.edns, str(sent.question[0].name)) == ({7}, -1, "wWw.example.")
+    cut = dns.message.from_wire(encoded.build_response(question, answer, len(whole) - 1), one_rr_per_rrset=True)
+    assert cut.flags & dns.flags.TC and cut.answer == sent.answer[:-1]
+
+
+def test_a_question_with_a_pointer_is_rejected() -> None:
+    with pytest.raises(FormatError, match="pointer"):
+        ours.parse_query(b"\0\7\1\0\0\1" + bytes(6) + b"\1a\xc0\x06\0\1\0\1")
 
 
 def test_a_headless_service_omits_a_pod_on_a_silent_node_but_its_own_name_stays() -> None:

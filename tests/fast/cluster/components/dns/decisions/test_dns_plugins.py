@@ -10,6 +10,7 @@ from k8sfromscratch.components.dns.decisions.hosts import answer_from_hosts, bui
 from k8sfromscratch.components.dns.decisions.rewrite import rewrite_answer, rewrite_query
 from k8sfromscratch.components.dns.decisions.settings import Server, read_configuration
 from k8sfromscratch.components.dns.decisions.template import answer_from_templates
+from k8sfromscratch.core.protocols.dns.encoded import decode_answer, encode_answer
 from k8sfromscratch.core.protocols.dns.message import NXDOMAIN, SERVFAIL, Answer, Query
 from k8sfromscratch.core.protocols.dns.names import format_name, parse_name
 from k8sfromscratch.core.protocols.dns.records import CNAME, IN, PTR, SOA, A, ResourceRecord
@@ -67,12 +68,16 @@ def test_ttls_of_answers() -> None:
     assert [record.ttl_s for record in rewrite_answer(undo, Answer(records=records)).records] == [30, 45, 60]
 
 
+def put(cache: ResponseCache, name: str, answer: Answer, now_s: float) -> Answer:
+    return decode_answer(cache.put(query(name), encode_answer(query(name), answer), now_s))
+
+
 def test_cached_answers_age_and_expire() -> None:
     cache = ResponseCache(server("cache 20").cache)
     stored = Answer(records=[ResourceRecord(("a",), A, 300, "192.0.2.1")])
-    assert cache.put(query("a"), stored, 100.0).records[0].ttl_s == 20
+    assert put(cache, "a", stored, 100.0).records[0].ttl_s == 20
     found = cache.get(query("a"), 105.5)
-    assert (found.answer.records[0].ttl_s, found.valid_s, found.kind) == (15, 0.5, "success")
+    assert (decode_answer(found.answer).records[0].ttl_s, found.valid_s, found.kind) == (15, 0.5, "success")
     assert cache.get(query("a", PTR), 105.5) is None and cache.get(query("a"), 120.0) is None
 
 
@@ -80,14 +85,14 @@ def test_cached_answers_age_and_expire() -> None:
 def test_cached_answers_are_authoritative(is_authoritative: bool) -> None:
     cache = ResponseCache(CacheSettings())
     stored = Answer(records=[ResourceRecord(("a",), A, 300, "192.0.2.1")], authoritative=is_authoritative)
-    assert cache.put(query("a"), stored, 0.0).authoritative == is_authoritative
-    assert cache.get(query("a"), 1.0).answer.authoritative
+    assert put(cache, "a", stored, 0.0).authoritative == is_authoritative
+    assert decode_answer(cache.get(query("a"), 1.0).answer).authoritative
 
 
 def test_what_is_cached() -> None:
     def is_cached(answer: Answer, settings: CacheSettings, name: str = "a.example") -> bool:
         cache = ResponseCache(settings)
-        cache.put(query(name), answer, 0.0)
+        put(cache, name, answer, 0.0)
         return cache.get(query(name), 1.0) is not None
 
     settings = server("cache {\n disable denial b.example\n servfail 0\n}").cache
@@ -104,20 +109,20 @@ def test_what_is_cached() -> None:
 
 def test_stale_answers_and_prefetches() -> None:
     cache = ResponseCache(server("cache 100 {\n serve_stale 1h\n prefetch 3 1m 20%\n success 1\n}").cache)
-    cache.put(query("a"), Answer(records=[ResourceRecord(("a",), A, 100, "192.0.2.1")]), 0.0)
+    put(cache, "a", Answer(records=[ResourceRecord(("a",), A, 100, "192.0.2.1")]), 0.0)
     assert [cache.get(query("a"), now_s).needs_prefetch for now_s in (70, 75, 85, 86)] == [False, False, True, False]
     stale = cache.get(query("a"), 200.0)
-    assert stale.is_stale and stale.answer.records[0].ttl_s == 0
-    cache.put(query("b"), Answer(records=[ResourceRecord(("b",), A, 100, "192.0.2.1")]), 200.0)
+    assert stale.is_stale and decode_answer(stale.answer).records[0].ttl_s == 0
+    put(cache, "b", Answer(records=[ResourceRecord(("b",), A, 100, "192.0.2.1")]), 200.0)
     assert cache.get(query("a"), 200.0) is None and cache.evictions["success"] == 1
 
 
 def test_large_answers_fill_the_cache_before_its_capacity() -> None:
     cache = ResponseCache(server("cache 100 {\n success 100\n}").cache)
     for name in "abcdefgh":
-        cache.put(query(name), Answer(records=[ResourceRecord((name,), A, 100, "192.0.2.1")] * 300), 0.0)
+        put(cache, name, Answer(records=[ResourceRecord((name,), A, 100, "192.0.2.1")] * 300), 0.0)
     assert len(cache.entries["success"]) <= 3 and cache.get(query("h"), 1.0) is not None
-    cache.put(query("i"), Answer(records=[ResourceRecord(("i",), A, 100, "192.0.2.1")] * 401), 0.0)
+    put(cache, "i", Answer(records=[ResourceRecord(("i",), A, 100, "192.0.2.1")] * 401), 0.0)
     assert cache.get(query("i"), 1.0) is None
 
 
