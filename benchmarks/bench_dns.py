@@ -6,8 +6,7 @@ A client sends the same queries to both in turns, with up to 32 at the same time
 server, so other load on the machine matters little. Without `coredns` in PATH, only our server is measured. Exits with 1
 if one processor answers fewer than 20,000 queries of the cluster's names or of cached names in a second.
 
-Both forward to a third process, whose time does not count. We open a new socket for each forwarded query, so that a forged
-response must guess its port; CoreDNS reuses its sockets. A cached name's response lasts for one second, until its TTL
+Both forward to a third process, whose time does not count. A cached name's response lasts for one second, until its TTL
 changes. That row therefore falls sharply on a busy machine.
 """
 
@@ -33,7 +32,7 @@ ROWS = (
     Row("cluster", "a Service", "/s", limit=20_000),
     Row("endpoints", "a headless Service with 3 endpoints", "/s", limit=20_000),
     Row("cached", "names in the cache", "/s", limit=20_000),
-    Row("new", "new names, which are forwarded", "/s"),
+    Row("new", "new names, which are forwarded", "/s", ratio=1.0),
 )
 NAMES = 1_000
 NEW_NAMES = 5_000

@@ -1,36 +1,92 @@
-"""Sends one query to a name server by UDP, and returns its response.
+"""Sends queries to a name server by UDP, and returns its responses.
 
-Each query gets a new socket. So a forged response must contain the right port, identifier and question (RFC 5452).
-The socket has no transport of asyncio, whose set-up costs several times as much as the exchange.
+A forged response must contain the right port, identifier and question (RFC 5452). So a socket carries one query at a time,
+and gets none after REUSE_S: a port then stays open hardly longer than for one slow query. The sockets have no transport of
+asyncio, whose set-up costs several times as much as an exchange.
 """
 
 import asyncio
 import socket
+from contextlib import closing
 
 from k8sfromscratch.core.protocols.dns.forwarding import Upstream
 
 DATAGRAM_MAX_BYTES = 65535
+REUSE_S = 0.25
+"""Opening and closing a socket for each query would be a third of the work of a busy server."""
 
 
 async def exchange_by_udp(upstream: Upstream, packet: bytes, timeout_s: float) -> bytes:
     """Returns the response with the query's identifier. Raises OSError, which includes TimeoutError."""
-    loop = asyncio.get_running_loop()
-    response: asyncio.Future[bytes] = loop.create_future()
-    with _connect(upstream) as udp:
-        udp.send(packet)
-        descriptor = udp.fileno()
-        loop.add_reader(descriptor, _receive, udp, packet[:2], response)
-        timer = loop.call_later(timeout_s, _expire, response)  # a third of the cost of `asyncio.timeout`
+    with closing(DatagramPool(upstream)) as pool:
+        return await pool.exchange(packet, timeout_s)
+
+
+class DatagramPool:
+    """The sockets for one name server."""
+
+    def __init__(self, upstream: Upstream) -> None:
+        self._upstream = upstream
+        self._idle: list[_Port] = []
+        self._renewal: asyncio.TimerHandle | None = None
+
+    async def exchange(self, packet: bytes, timeout_s: float) -> bytes:
+        """Behaves like `exchange_by_udp`."""
+        loop = asyncio.get_running_loop()
+        idle = self._idle
+        port = idle.pop() if idle else _Port(self._upstream, loop)
+        self._renewal = self._renewal or loop.call_later(REUSE_S, self.close)
+        port.ident, port.response = packet[:2], loop.create_future()
+        timer = loop.call_later(timeout_s, port.fail, TimeoutError)  # a third of the cost of `asyncio.timeout`
+        is_reusable = False
         try:
-            return await response
+            port.socket.send(packet)
+            response = await port.response
+            is_reusable = idle is self._idle
+            return response
         finally:
             timer.cancel()
-            loop.remove_reader(descriptor)
+            if is_reusable:
+                idle.append(port)
+            else:
+                port.close()
+
+    def close(self) -> None:
+        """Closes the idle sockets now, and the others after their queries. Later queries get new ones."""
+        if self._renewal:
+            self._renewal.cancel()
+        for port in self._idle:
+            port.close()
+        self._idle, self._renewal = [], None
 
 
-def _expire(response: asyncio.Future[bytes]) -> None:
-    if not response.done():
-        response.set_exception(TimeoutError())
+class _Port:
+    """Drops each datagram that is not the response to its present query."""
+
+    ident: bytes
+    response: asyncio.Future[bytes]
+
+    def __init__(self, upstream: Upstream, loop: asyncio.AbstractEventLoop) -> None:
+        self.socket, self._loop = _connect(upstream), loop
+        loop.add_reader(self.socket.fileno(), self._receive)
+
+    def fail(self, error: type[OSError] | OSError) -> None:
+        if not self.response.done():
+            self.response.set_exception(error)
+
+    def close(self) -> None:
+        self._loop.remove_reader(self.socket.fileno())
+        self.socket.close()
+
+    def _receive(self) -> None:
+        try:
+            data = self.socket.recv(DATAGRAM_MAX_BYTES)
+        except BlockingIOError:
+            return
+        except OSError as error:
+            return self.fail(error)
+        if data[:2] == self.ident and not self.response.done():
+            self.response.set_result(data)
 
 
 def _connect(upstream: Upstream) -> socket.socket:
@@ -46,17 +102,3 @@ def _connect(upstream: Upstream) -> socket.socket:
         udp.close()
         raise
     return udp
-
-
-def _receive(udp: socket.socket, ident: bytes, response: asyncio.Future[bytes]) -> None:
-    if response.done():
-        return
-    try:
-        data = udp.recv(DATAGRAM_MAX_BYTES)
-    except BlockingIOError:
-        return
-    except OSError as error:
-        response.set_exception(error)
-        return
-    if data[:2] == ident:
-        response.set_result(data)

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from prometheus_client import Histogram
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
+from k8sfromscratch.component_base.dns_exchange import DatagramPool
 from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.dns.exchange import ConnectionPool, build_tls_context
 from k8sfromscratch.components.dns.metrics import DnsMetrics
@@ -42,6 +42,7 @@ class LimitExceeded(ForwardError):
 class _Server:
     upstream: Upstream
     pool: ConnectionPool
+    datagrams: DatagramPool
     fails: int = 0
     check: asyncio.Task[None] | None = None
     durations: dict[int, Histogram] = field(default_factory=dict)
@@ -57,7 +58,10 @@ class Forwarder:
         self._running = self._turn = 0
         has_tls = any(upstream.is_tls for upstream in settings.upstreams)
         context = build_tls_context(settings.tls_files) if has_tls else None
-        self._servers = [_Server(upstream, self._build_pool(upstream, context)) for upstream in settings.upstreams]
+        self._servers = [
+            _Server(upstream, self._build_pool(upstream, context), DatagramPool(upstream))
+            for upstream in settings.upstreams
+        ]
 
     def _build_pool(self, upstream: Upstream, context: ssl.SSLContext | None) -> ConnectionPool:
         name = upstream.server_name or self.settings.tls_server_name
@@ -66,6 +70,7 @@ class Forwarder:
     def close(self) -> None:
         for server in self._servers:
             server.pool.close()
+            server.datagrams.close()
             if server.check is not None:
                 server.check.cancel()
 
@@ -119,7 +124,7 @@ class Forwarder:
         if upstream.is_tls or settings.uses_tcp or (tcp and not settings.prefers_udp):
             answer = await self._ask_by_stream(server, packet, query, timeout_s)
         else:
-            answer = scan_answer(await exchange_by_udp(upstream, packet, timeout_s), query)
+            answer = scan_answer(await server.datagrams.exchange(packet, timeout_s), query)
             if tcp and answer.flags & TRUNCATED:
                 answer = await self._ask_by_stream(server, packet, query, timeout_s)
         if answer.rcode not in server.durations:
@@ -149,7 +154,7 @@ class Forwarder:
                 if server.upstream.is_tls or settings.uses_tcp:
                     await asyncio.wait_for(server.pool.exchange(packet), CHECK_S)
                 else:
-                    await exchange_by_udp(server.upstream, packet, CHECK_S)
+                    await server.datagrams.exchange(packet, CHECK_S)
             except (OSError, ValueError, asyncio.IncompleteReadError):
                 server.fails += 1
                 self._metrics.proxy_failed_checks.labels("forward", str(server.upstream)).inc()

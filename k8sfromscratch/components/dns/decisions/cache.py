@@ -172,9 +172,9 @@ class ResponseCache:
         return (SUCCESS if is_success else DENIAL), min(max(min(ttls), limits.ttl_min_s), limits.ttl_max_s)
 
 
-def _key(query: Query) -> bytes:
-    options = bytes((query.dnssec_ok, query.checking_disabled))
-    return encode_name(query.name) + TYPE_AND_CLASS.pack(query.type, query.klass) + options
+def _key(query: Query) -> str:
+    """The cache measures a text much faster than a tuple."""
+    return repr((query.name, query.type, query.klass, query.dnssec_ok, query.checking_disabled))
 
 
 def is_cached_zone(settings: CacheSettings, name: Name) -> bool:

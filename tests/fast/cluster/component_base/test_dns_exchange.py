@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
+from k8sfromscratch.component_base import dns_exchange
+from k8sfromscratch.component_base.dns_exchange import DatagramPool, exchange_by_udp
 from k8sfromscratch.core.protocols.dns.forwarding import Upstream
 
 
@@ -56,3 +57,28 @@ def test_a_canceled_query_frees_its_port(server: socket.socket) -> None:
 def test_a_silent_server_causes_a_timeout(server: socket.socket) -> None:
     with pytest.raises(TimeoutError):
         asyncio.run(exchange_by_udp(Upstream(*server.getsockname()), b"01 query", 0.01))
+
+
+def test_a_pool_uses_a_port_only_briefly_and_keeps_no_early_response(server: socket.socket, monkeypatch) -> None:
+    async def ask(pool: DatagramPool, ident: bytes) -> Any:
+        exchange = asyncio.create_task(pool.exchange(ident, 60))
+        _, sender = await asyncio.get_running_loop().sock_recvfrom(server, 512)
+        server.sendto(ident + b" response", sender)
+        assert await exchange == ident + b" response"
+        return sender
+
+    async def run() -> None:
+        pool = DatagramPool(Upstream(*server.getsockname()))
+        monkeypatch.setattr(dns_exchange, "REUSE_S", 60)
+        sender = await ask(pool, b"01")
+        server.sendto(b"02 forged in advance", sender)
+        await asyncio.sleep(0.01)
+        assert await ask(pool, b"02") == sender
+        pool.close()
+        monkeypatch.setattr(dns_exchange, "REUSE_S", 0.001)
+        sender = await ask(pool, b"03")
+        await asyncio.sleep(0.01)
+        with pytest.raises(ConnectionRefusedError):
+            await exchange_by_udp(Upstream(*sender), b"04", 60)
+
+    asyncio.run(run())
