@@ -7,9 +7,7 @@ down, one of them is asked anyway, because the checks can be wrong.
 import asyncio
 import logging
 import ssl
-from dataclasses import dataclass, field
-
-from prometheus_client import Histogram
+from dataclasses import dataclass
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.dns_exchange import DatagramPool
@@ -18,7 +16,7 @@ from k8sfromscratch.components.dns.exchange import ConnectionPool, build_tls_con
 from k8sfromscratch.components.dns.metrics import DnsMetrics
 from k8sfromscratch.core.protocols.dns.encoded import Encoded, scan_answer
 from k8sfromscratch.core.protocols.dns.forwarding import ForwardSettings, Upstream, order_upstreams
-from k8sfromscratch.core.protocols.dns.message import RCODE_NAMES, TRUNCATED, Query, build_query
+from k8sfromscratch.core.protocols.dns.message import TRUNCATED, Query, build_query
 from k8sfromscratch.core.protocols.dns.records import IN, NS
 
 log = logging.getLogger(__name__)
@@ -45,8 +43,6 @@ class _Server:
     datagrams: DatagramPool
     fails: int = 0
     check: asyncio.Task[None] | None = None
-    durations: dict[int, Histogram] = field(default_factory=dict)
-    """Its series by response code, because `labels` is slow."""
 
 
 class Forwarder:
@@ -127,10 +123,7 @@ class Forwarder:
             answer = scan_answer(await server.datagrams.exchange(packet, timeout_s), query)
             if tcp and answer.flags & TRUNCATED:
                 answer = await self._ask_by_stream(server, packet, query, timeout_s)
-        if answer.rcode not in server.durations:
-            code = RCODE_NAMES.get(answer.rcode, str(answer.rcode))
-            server.durations[answer.rcode] = self._metrics.proxy_duration.labels("forward", str(upstream), code)
-        server.durations[answer.rcode].observe(self._env.clock.monotonic() - began_s)
+        self._metrics.proxy_durations[str(upstream), answer.rcode].observe(self._env.clock.monotonic() - began_s)
         return answer
 
     async def _ask_by_stream(self, server: _Server, packet: bytes, query: Query, timeout_s: float) -> Encoded:

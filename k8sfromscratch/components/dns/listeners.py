@@ -1,7 +1,6 @@
 """Receives queries by UDP and TCP on one address and port."""
 
 import asyncio
-import contextlib
 import socket
 import struct
 from collections import Counter
@@ -87,8 +86,7 @@ class Listener:
                     self._tasks.add(asyncio.create_task(self._answer_datagram(udp, data, sender)))
                 continue
             response = stored.versions[0] if stored.count == 1 else stored.next_version()
-            with contextlib.suppress(OSError):  # the client is gone, or the buffer is full
-                udp.sendto(data[:2] + response, sender)
+            _send(udp, data[:2] + response, sender)
             stored.add_hit(now() - began_s)
 
     async def _answer_datagram(self, udp: socket.socket, data: bytes, sender: Any) -> None:
@@ -100,8 +98,7 @@ class Listener:
             if not self._client_tasks[sender[0]]:
                 del self._client_tasks[sender[0]]
         if response is not None and udp.fileno() >= 0:
-            with contextlib.suppress(OSError):
-                udp.sendto(response, sender)
+            _send(udp, response, sender)
 
     async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answers the queries of a connection, each with its length as prefix (RFC 7766). Closes it if it is idle."""
@@ -159,5 +156,12 @@ def _open_datagram_socket(address: str, port: int) -> socket.socket:
     return opened
 
 
+def _send(udp: socket.socket, response: bytes, sender: Any) -> None:
+    try:
+        udp.sendto(response, sender)
+    except OSError:
+        return  # the client is gone, or the buffer is full
+
+
 def _client(sender: Any, *, tcp: bool) -> Client:
-    return Client(read_client_address(str(sender[0])), int(sender[1]), tcp)
+    return Client(read_client_address(sender[0]), sender[1], tcp)

@@ -4,17 +4,19 @@ A response that is sent again unchanged (see `reuse`) only increases a number. `
 metrics when a client reads them.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple
 
-from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
+from prometheus_client import CollectorRegistry, Counter, Gauge
 from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from k8sfromscratch import __version__
 from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
+from k8sfromscratch.core.protocols.dns.message import RCODE_NAMES
 
 TIME_BUCKETS_S = tuple(0.00025 * 2**i for i in range(16))
 SIZE_BUCKETS_BYTES = (0, 100, 200, 300, 400, 511, 1023, 2047, 4095, 8291, 16e3, 32e3, 48e3, 64e3)
@@ -49,6 +51,8 @@ class DnsMetrics(Collector):
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self.responses: dict[ResponseLabels, ResponseTally] = {}
+        self.proxy_durations = defaultdict[tuple[str, int], FastHistogram](partial(FastHistogram, TIME_BUCKETS_S))
+        """By the other name server and the code of its response."""
         self.before_read: list[Callable[[], None]] = []
         """Functions that add counted responses."""
         counter, gauge = partial(Counter, registry=registry), partial(Gauge, registry=registry)
@@ -64,13 +68,6 @@ class DnsMetrics(Collector):
         self.cache_entries = gauge("coredns_cache_entries", "Answers in the cache.", typed_cache)
         self.cache_evictions = counter(
             "coredns_cache_evictions_total", "Answers removed from a full cache.", typed_cache
-        )
-        self.proxy_duration = Histogram(
-            "coredns_proxy_request_duration_seconds",
-            "Time until another name server has answered.",
-            [*proxy, "rcode"],
-            buckets=TIME_BUCKETS_S,
-            registry=registry,
         )
         self.proxy_failed_checks = counter(
             "coredns_proxy_healthcheck_failures_total", "Failed health checks of another name server.", proxy
@@ -146,7 +143,18 @@ class DnsMetrics(Collector):
         _add_histograms(durations, ((zone, tally.durations) for _, zone, tally in items))
         _add_histograms(request_sizes, (((*zone, x.proto), tally.request_sizes) for x, zone, tally in items))
         _add_histograms(response_sizes, (((*zone, x.proto), tally.response_sizes) for x, zone, tally in items))
-        return requests, responses, dnssec, durations, request_sizes, response_sizes
+        return requests, responses, dnssec, durations, request_sizes, response_sizes, self._collect_proxy_durations()
+
+    def _collect_proxy_durations(self) -> Metric:
+        family = HistogramMetricFamily(
+            "coredns_proxy_request_duration_seconds",
+            "Time until another name server has answered.",
+            labels=["proxy_name", "to", "rcode"],
+        )
+        for (upstream, rcode), durations in self.proxy_durations.items():
+            labels = ("forward", upstream, RCODE_NAMES.get(rcode, str(rcode)))
+            family.add_metric(labels, durations.accumulate(), durations.total)
+        return family
 
 
 def _add_counts(family: CounterMetricFamily, values: Iterable[tuple[tuple[str, ...], int]]) -> None:

@@ -21,7 +21,6 @@ from k8sfromscratch.core.protocols.dns.message import (
     NXDOMAIN,
     SERVFAIL,
     TRUNCATED,
-    TYPE_AND_CLASS,
     Query,
 )
 from k8sfromscratch.core.protocols.dns.names import Name, find_zone
@@ -32,7 +31,7 @@ from k8sfromscratch.core.protocols.dns.options import (
     take_args,
     unknown_option,
 )
-from k8sfromscratch.core.protocols.dns.records import ANY, CNAME, SOA, encode_name
+from k8sfromscratch.core.protocols.dns.records import ANY, CNAME, SOA
 
 SUCCESS, DENIAL = "success", "denial"
 SERVFAIL_MAX_S = 300
