@@ -18,10 +18,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.linux.durable_files import sync_folders
+from k8sfromscratch.linux.durable_files import sync_file_system, sync_folders
 from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.volumes import locate, read_attributes, read_data
-from k8sfromscratch.volume_store.shared import flush
 
 BLOCK_BYTES = 2**18
 HASH_CHARS = 32
@@ -147,7 +146,7 @@ def apply(name: str, steps: Sequence[Mapping[str, Any]], is_last: bool) -> None:
     except (ValueError, OverflowError, zlib.error) as error:
         raise ToolError(f"the source has sent an invalid change: {error}") from error
     if is_last:
-        flush(files)
+        sync_file_system(files)
         root.rename(incoming / name)
         sync_folders(incoming)
 

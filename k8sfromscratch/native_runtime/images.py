@@ -6,7 +6,8 @@
     ROOT/layers/CHAIN_ID/             the files of one layer; images share them
 
 The chain id of a layer is the digest of this layer and all layers below it. Every change replaces a file or renames a
-directory, so a process that is killed leaves no damaged image. Several processes can use a store at the same time.
+directory, so neither a killed process nor a power failure leaves a damaged image. Several processes can use a store at the
+same time.
 """
 
 import json
@@ -23,7 +24,7 @@ from typing import IO, Any
 
 from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.linux.beneath import Directory
-from k8sfromscratch.linux.durable_files import replace_file
+from k8sfromscratch.linux.durable_files import replace_file, sync_file_system, sync_folders
 from k8sfromscratch.linux.file_locks import lock_file
 from k8sfromscratch.native_runtime.documents import (
     SIZE_BYTES_MAX,
@@ -211,9 +212,11 @@ class ImageStore:
         try:
             with layer.open() as archive:
                 unpack_layer(archive, fresh, layer.diff_id, lower)
+            sync_file_system(fresh)
             with self._locked():
                 if not path.exists():  # another pull can be faster
                     fresh.rename(path)
+            sync_folders(self._layers)
         except InvalidLayer as error:
             raise ImageError(str(error)) from error
         finally:

@@ -10,7 +10,6 @@ a volume shows in which store it is.
 All functions raise OSError. Those that open the store block as long as its server does not respond.
 """
 
-import ctypes
 import errno
 import json
 import os
@@ -118,10 +117,3 @@ def limit(volume: Directory, size_bytes: int) -> None:
             raise OSError(
                 error.errno, f"its quota cannot be set ({error.strerror}); a client of Ceph needs `rwp`"
             ) from error
-
-
-def flush(folder: Path) -> None:
-    """Writes the cached data of one file system. `os.sync` would also wait for the servers of all others."""
-    with Directory.at(folder) as directory:
-        if ctypes.CDLL(None, use_errno=True).syncfs(directory.descriptor):
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), str(folder))

@@ -9,10 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.linux.beneath import Directory
-from k8sfromscratch.linux.durable_files import draft_file, sync_folders
+from k8sfromscratch.linux.durable_files import draft_file, sync_file_system, sync_folders
 from k8sfromscratch.volume_store.decisions import sizes
 from k8sfromscratch.volume_store.images import Image
-from k8sfromscratch.volume_store.shared import flush
 
 IMAGES = ".images"
 INCOMING = ".incoming"
@@ -118,7 +117,7 @@ class VolumeStore:
             else:
                 hidden.mkdir()
                 yield hidden
-                flush(hidden)
+                sync_file_system(hidden)
                 self.move(hidden / source, complete)
         finally:
             self.erase(hidden)

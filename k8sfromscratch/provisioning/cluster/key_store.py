@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
-from typing import Literal
+from typing import Literal, TypeVar
 
-from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
+from k8sfromscratch.core.lifecycle.keys import SPEC, Files, KeySet
 from k8sfromscratch.provisioning.cluster.key_directory import (
     ensure_certificates,
     install_key_set,
@@ -29,14 +29,21 @@ from k8sfromscratch.provisioning.model.fingerprints import read_fingerprints
 from k8sfromscratch.provisioning.permissions import make_private, write_private
 from k8sfromscratch.provisioning.plan import THIS_HOST, Change
 
+T = TypeVar("T")
 
-def parse_people(keys: KeySet | None) -> People:
+
+def read_record(keys: KeySet | None, read: Callable[[Files], T]) -> T:
+    """Parses a record among the keys with a function that raises ValueError. Raises StepFailed."""
     try:
-        return read_people(keys.files if keys else {})
+        return read(keys.files if keys else {})
     except ValueError as error:
         raise StepFailed(
             f"{error}: upgrade this host, or delete the file and take over again", code=Code.KEYS_DAMAGED
         ) from error
+
+
+def parse_people(keys: KeySet | None) -> People:
+    return read_record(keys, read_people)
 
 
 class KeyStore:

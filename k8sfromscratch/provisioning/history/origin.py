@@ -11,8 +11,8 @@ from k8sfromscratch.core.lifecycle.keys import KeySet
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning.cluster.control_host import read_host_record, update_host_record
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, once
+from k8sfromscratch.provisioning.cluster.key_store import read_record
 from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
-from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.history.decisions.entries import (
     Entry,
@@ -54,12 +54,7 @@ def converting_errors() -> Iterator[None]:
 
 
 def read_history(keys: KeySet | None) -> list[Entry]:
-    try:
-        return read_entries(keys.files if keys else {})
-    except ValueError as error:
-        raise StepFailed(
-            f"{error}: upgrade this host, or delete the file and take over again", code=Code.KEYS_DAMAGED
-        ) from error
+    return read_record(keys, read_entries)
 
 
 def find_users_checkout(file: Path) -> Checkout | None:

@@ -145,6 +145,8 @@ class MachineSettings(ClusterSettings):
         for name, pool in self.pools.items():
             if name in ROLES and "count" in pool.model_fields_set:
                 raise ValueError(f"pools.{name}.count and {name}s differ: keep one of them")
+            if name.removesuffix("s") in ROLES and name not in ROLES and pool.max is not None:
+                raise ValueError(f"pools.{name} would be a further pool: that of the {name} is `{name[:-1]}`")
             if name == "master" and pool.max is not None:
                 raise ValueError("pools.master.max: only pools of workers can change their size by themselves")
             for field in pool.model_dump(exclude_defaults=True):

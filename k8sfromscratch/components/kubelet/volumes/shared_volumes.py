@@ -26,6 +26,7 @@ from k8sfromscratch.core.volumes.shared import is_exclusive
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.command import LOW_PRIORITY, CommandError, run_command
 from k8sfromscratch.linux.detached import detach
+from k8sfromscratch.linux.durable_files import sync_file_system
 from k8sfromscratch.volume_store import shared
 
 FLUSH_S = 60.0
@@ -125,7 +126,7 @@ class SharedVolumes:
     async def _flush(self) -> None:
         try:
             await self._storage.require()
-            await asyncio.wait_for(asyncio.wrap_future(detach(partial(shared.flush, self._storage.root))), FLUSH_S)
+            await asyncio.wait_for(asyncio.wrap_future(detach(partial(sync_file_system, self._storage.root))), FLUSH_S)
         except TimeoutError as error:
             raise TimeoutError(str(error) or "the shared storage has not stored the last writes yet") from None
         except OSError:

@@ -126,6 +126,7 @@ def test_apply_keeps_the_present_size_within_the_limits(tmp_path: Path, text: st
     [
         ("pools: {a: {min: 1}}", "needs a `max`"),
         ("pools: {a: {min: 3, max: 2}}", "needs a `max`"),
+        ("pools: {workers: {max: 3}}", "that of the workers is `worker`"),
         ("pools: {master: {max: 3}}", "only pools of workers"),
         ("pools: {a: {max: 11}, b: {}}", "which a-11 has"),
     ],

@@ -20,8 +20,8 @@ from k8sfromscratch.core.network.families import parse_network, read_addresses, 
 from k8sfromscratch.core.network.overlay_entries import BACKEND_TYPE, PUBLIC_IP, list_claims
 from k8sfromscratch.core.view import View
 
-_CLONE = "; if this machine is a clone of it, create a new /etc/machine-id and reboot"
-"""systemd derives the MAC address of a virtual device from this file (`MACAddressPolicy=persistent`)."""
+_CLONE = "; if this machine is a clone of it, run `ip link delete flannel.1`, and restart flanneld"
+"""The device of an earlier release has the address that systemd derives from /etc/machine-id."""
 
 _parse_range = cached()(parse_network)
 

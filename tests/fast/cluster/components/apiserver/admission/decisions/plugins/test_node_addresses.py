@@ -91,7 +91,7 @@ def test_a_node_cannot_use_the_tunnel_of_another(annotations: dict[str, str], me
 
 def test_a_renamed_or_cloned_machine_gets_instructions_and_can_follow_them() -> None:
     new, old = build_node(1, announce(2)), build_node(1)
-    with expect("VtepMAC .* new name, run `kubectl delete node n2`; .* clone .* /etc/machine-id"):
+    with expect("VtepMAC .* new name, run `kubectl delete node n2`; .* clone .* flannel.1"):
         write(new, old, old, build_node(2, announce(2)))
     write(new, old, old)
 
