@@ -191,6 +191,18 @@ class Api:
         path = self.locate(manifest)
         return self.request("GET", path) if path else None
 
+    def list_contents(self, namespace: str) -> Iterator[Object]:
+        """Yields the objects that the deletion of a namespace would delete."""
+        for version in (
+            "v1",
+            *(group["preferredVersion"]["groupVersion"] for group in self.request("GET", "/apis")["groups"]),
+        ):
+            root = f"/apis/{version}" if "/" in version else f"/api/{version}"
+            for resource in self.request("GET", root)["resources"]:
+                if resource["namespaced"] and {"list", "delete"} <= {*resource["verbs"]}:
+                    items = self.list_items(f"{root}/namespaces/{namespace}/{resource['name']}")
+                    yield from (item | {"apiVersion": version, "kind": resource["kind"]} for item in items)
+
     def list_instances(self, definition: Mapping[str, Any]) -> list[Object]:
         """Returns the objects of a live CustomResourceDefinition."""
         spec = definition["spec"]

@@ -6,7 +6,7 @@ change by hand.
 
 A manifest with the annotation `k8sfromscratch.io/removed` names an object of an add-on that is turned off.
 It is deleted if it has a hash. An object without a hash was created by a user and remains. So does a
-CustomResourceDefinition that still has objects.
+CustomResourceDefinition that still has objects, and a Namespace that contains a user's objects.
 
 A manifest with the annotation `k8sfromscratch.io/replaceable` is a default that users can replace: an object without a
 hash, or that a user has applied with kubectl, remains as it is. With the value `edited`, this also applies to objects
@@ -61,6 +61,8 @@ POLICIES = {
     "ValidatingAdmissionPolicy": "validatingadmissionpolicies",
 }
 CLAIM = "PersistentVolumeClaim"
+AUTOMATIC = ("Event", "Endpoints", "ServiceAccount/default", "ConfigMap/kube-root-ca.crt")
+"""Controllers create these objects without an owner."""
 
 
 def choose_action(manifest: Mapping[str, Any], digest: str, live: Mapping[str, Any] | None) -> str | None:
@@ -219,9 +221,24 @@ class _Addons:
             and self._api.list_instances(live)
         ):
             return None, ()
+        if live and action == "delete" and live["kind"] == "Namespace":
+            return self._remove_namespace(live), ()
         if action and not self._is_dry:
             self._write(action, manifest, live)
         return action, fields
+
+    def _remove_namespace(self, live: Object) -> str:
+        """Returns the action. A namespace with objects of a user loses only ours, and then belongs to the user."""
+        api, path = self._api, str(self._api.locate(live))
+        contents = list(api.list_contents(live["metadata"]["name"]))
+        is_shared = any(map(_is_users, contents))
+        if not self._is_dry and is_shared:
+            for own in (found for found in contents if ANNOTATION in annotations_of(found)):
+                api.request("DELETE", str(api.locate(own)))
+            api.request("PATCH", path, {"metadata": {"annotations": {ANNOTATION: None}}})
+        elif not self._is_dry:
+            api.request("DELETE", path)
+        return "update" if is_shared else "delete"
 
     def _find_repair(self, wanted: Object, live: Object) -> tuple[str | None, Sequence[str]]:
         difference = self._compare(wanted, live)
@@ -275,6 +292,11 @@ class _Addons:
         live = take_fields(api, live, manager, added, former)
         live = take_fields(api, live, manager, self._compare(wanted, live).obstacles)
         apply(api, wanted, manager, live)
+
+
+def _is_users(found: Object) -> bool:
+    is_automatic = found["kind"] in AUTOMATIC or f"{found['kind']}/{found['metadata']['name']}" in AUTOMATIC
+    return not (is_automatic or ANNOTATION in annotations_of(found) or found["metadata"].get("ownerReferences"))
 
 
 def _choose_manager(manifest: Object) -> str:

@@ -237,6 +237,13 @@ def test_a_claim_of_an_addon_grows_and_a_smaller_size_names_the_remedy(site: Sit
     site.cluster.wait_for("namespace/monitoring", "deleted")
     assert "create PersistentVolumeClaim/prometheus" in deploy(1)
 
+    rules = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "rules", "namespace": "monitoring"}}
+    site.api.request("POST", site.api.collection(rules), rules)
+    removal = read_manifests(render("manifests/monitoring-removed.yaml"))
+    assert "update Namespace/monitoring" in list(converge(site.api, removal, is_dry=False))
+    site.cluster.wait_for("deployment/prometheus", "deleted", namespace="monitoring")
+    assert list(converge(site.api, removal, is_dry=False)) == [] and site.api.get(rules)
+
 
 def test_an_addon_waits_until_it_starts_and_never_again(site: Site) -> None:
     def deploy(image: str, *, on_demand: bool) -> int:
