@@ -1,3 +1,5 @@
 # The specs that fail for a known reason: the reason, and regular expressions for their names.
 "It lists the health checks of the Go program's internal parts, such as its informers. Our apiserver has other parts.":
   - health handlers should contain necessary checks
+"The reclaim policy `Recycle` is deprecated, and not supported.":
+  - when invoking the Recycle reclaim policy

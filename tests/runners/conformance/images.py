@@ -10,8 +10,15 @@ from k8sfromscratch.provisioning.artifacts import images, oci
 from k8sfromscratch.provisioning.artifacts.debian import SUITE, open_archive
 from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Entry, Tree, make_file, make_link
 from k8sfromscratch.provisioning.shell import run
+from tests.runners.conformance import nfs
 
-PROGRAMS = ("agnhost", "coredns", "nnp", "regression-issue-74839", "sample-apiserver")
+SIDECARS = (
+    *("csi-attacher", "csi-node-driver-registrar", "csi-provisioner", "csi-resizer", "csi-snapshotter"),
+    "snapshot-controller",
+)
+"""These are static, and alone in their images."""
+SERVERS = ("hostpathplugin", "regression-issue-74839", "sample-apiserver")
+PROGRAMS = ("agnhost", "coredns", "nfs-provisioner", "nnp", *SERVERS, *SIDECARS)
 PACKAGES = (
     *("base-files", "bash", "bind9-dnsutils", "conntrack", "coreutils", "curl", "e2fsprogs", "etcd-server", "grep"),
     *("hostname", "iproute2", "iptables", "libc-bin", "mount", "netbase", "netcat-openbsd", "nginx", "procps", "sed"),
@@ -70,11 +77,18 @@ def build_images(programs: Path, directory: Path) -> dict[str, Image]:
         "nonewprivs": Image((base, add_program("usr/local/bin/nnp", 0o4755)), replace(shell, cmd=["nnp"])),
         "nginx": Image((base,), replace(shell, cmd=["nginx"])),
         "agnhost": Image(agnhost, oci.ImageConfig(["/agnhost"], ["pause"], PATH)),
+        "nfs": Image((add_layer("nfs", nfs.build_server),), oci.ImageConfig([f"/{nfs.SCRIPT}"], env=PATH)),
+        "nfs-provisioner": Image(
+            (add_layer("ganesha", nfs.build_ganesha), add_program("nfs-provisioner")),
+            oci.ImageConfig(["/nfs-provisioner"], env=PATH),
+        ),
     }
-    for name in ("distroless-iptables", "etcd", "glibc-dns-testing", "hostpathplugin", "ipc-utils"):
+    for name in ("distroless-iptables", "etcd", "glibc-dns-testing", "ipc-utils"):
         found[name] = Image((base,), shell)
-    for name in ("regression-issue-74839", "sample-apiserver"):
+    for name in SERVERS:
         found[name] = Image((base, add_program(name)), oci.ImageConfig([f"/{name}"], env=PATH))
+    for name in SIDECARS:
+        found[name] = Image((add_program(name),), oci.ImageConfig([f"/{name}"]))
     for name in ("kitten", "nautilus"):
         pages = oci.ensure_layer(directory / f"{name}.tar.gz", _bind_pages(name))
         found[name] = Image((*agnhost, pages), oci.ImageConfig(["/agnhost"], ["test-webserver"], PATH))

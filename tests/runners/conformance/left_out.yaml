@@ -16,13 +16,6 @@
   - SSH should SSH
   - crictl should
   - Flexvolumes
-"They need upstream's CSI sidecars, which are not among the suite's programs.":
-  - CSI Mock
-  - MutableCSINodeAllocatableCount
-  - Volume metrics
-"They need a kernel with NFS, and the image of an NFS server.":
-  - PersistentVolumes NFS
-  - DynamicProvisioner External
 "They need a kernel with AppArmor.":
   - AppArmor load
 "They run `mkfs.ext4` on a node, and the lab's machines do not have it.":

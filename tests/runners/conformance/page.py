@@ -12,6 +12,14 @@ PAGE = ROOT / "docs" / "conformance.md"
 APPENDIX = ROOT / "docs" / "appendix" / "skipped_specs.md"
 REQUIRED = "Conformance specs"
 FURTHER = "Further specs"
+SECTIONS: Reasons = {
+    REQUIRED: [re.escape(CONFORMANCE)],
+    "Specs for the class `shared`": [r"\[Driver: shared\]"],
+    "Specs with upstream's CSI sidecars": ["CSI Mock", "MutableCSINodeAllocatableCount", "Volume metrics"],
+    "Specs with NFS": ["PersistentVolumes NFS", "DynamicProvisioner External"],
+    FURTHER: [""],
+}
+"""Regular expressions for the names of each section's specs. A spec belongs to the first section that matches."""
 _MESSAGE_LENGTH_MAX = 110
 
 
@@ -43,13 +51,14 @@ def update_appendix(text: str, run: Run) -> str:
 
 
 def _replace_sections(text: str, run: Run, build: Callable[[Run, Attempts, Mapping[str, str]], str]) -> str:
-    required = [name for name in run.specs if CONFORMANCE in name]
-    further = [name for name in run.specs if CONFORMANCE not in name]
-    excluded = {name: why for name in further if (why := find_reason(name, run.left_out))}
+    sections = defaultdict[str, list[str]](list)
+    for name in run.specs:
+        sections[find_reason(name, SECTIONS)].append(name)
+    excluded = {name: why for name in run.specs if CONFORMANCE not in name and (why := find_reason(name, run.left_out))}
     attempts = defaultdict[str, list[Result]](list)
     for result in run.results:
         attempts[result.name].append(result)
-    for title, names in ((REQUIRED, required), (FURTHER, further)):
+    for title, names in sections.items():
         if all(name in attempts or name in excluded for name in names):
             own = {name: attempts[name] for name in names if name not in excluded}
             section = build(run, own, {name: excluded[name] for name in names if name in excluded})

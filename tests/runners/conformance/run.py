@@ -22,10 +22,9 @@ import yaml
 from k8sfromscratch import __version__
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
-from tests.runners.conformance import images, mirror, page, suite
+from tests.runners.conformance import images, mirror, nfs, page, snapshot_controller, suite
 from tests.runners.conformance.batches import RESULTS, Runner
 from tests.runners.conformance.program import Program
 from tests.runners.conformance.suite import Result
@@ -78,18 +77,22 @@ def read_results(directory: Path) -> list[Result]:
     return suite.read_results(file.read_text().splitlines()) if file.exists() else []
 
 
-def run_on_lab(provider: Provider, runner: Runner, names: Sequence[str], chosen: argparse.Namespace) -> None:
+def run_on_lab(lab: Lab, runner: Runner, names: Sequence[str], chosen: argparse.Namespace) -> None:
     """SIGTERM ends the run as SIGINT does: the running specs remove their objects."""
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell lets its background jobs ignore it
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
     built = images.build_images(chosen.folder, runner.directory / "images")
-    needs_driver = any(csi_example.DRIVER in name for name in names)
+    snapshots = [name for name in names if snapshot_controller.SPECS in name]
+    others = [name for name in names if name not in snapshots]
+    needs_driver = any(csi_example.DRIVER in name for name in others)
     with (
-        csi_example.installed_driver(Lab(provider, chosen.folder / "kubectl")) if needs_driver else nullcontext(),
-        mirror.serve_images(built, str(provider.spec.gateway)) as url,
-        mirror.redirect_registries(provider, runner.program.list_registries(), url),
+        mirror.serve_images(built, str(lab.spec.gateway)) as url,
+        mirror.redirect_registries(lab.provider, runner.program.list_registries(), url),
     ):
-        asyncio.run(runner.run_all(names, chosen.jobs, repeats_failures=not chosen.once))
+        with csi_example.installed_driver(lab) if needs_driver else nullcontext():
+            asyncio.run(runner.run_all(others, chosen.jobs, repeats_failures=not chosen.once))
+        with snapshot_controller.installed(lab) if snapshots else nullcontext():
+            asyncio.run(runner.run_all(snapshots, chosen.jobs, repeats_failures=not chosen.once))
 
 
 def main(argv: Sequence[str]) -> int:
@@ -102,10 +105,15 @@ def main(argv: Sequence[str]) -> int:
     directory = (chosen.directory or DIRECTORY / version).absolute()
     listed, left_out = program.list_specs(), yaml.safe_load(LEFT_OUT.read_text())
     names = [name for name in suite.select_specs(listed, left_out) if re.search(chosen.only, name)]
+    lab = Lab(provider, chosen.folder / "kubectl")
+    mounting = [name for name in names if nfs.SPECS in name]
+    if mounting and not all(map(lab.has_nfs, lab.workers)):
+        print(f"{len(mounting)} specs do not run, because the lab's kernel has no NFS: use a lab of virtual machines")
+        names = [name for name in names if name not in mounting]
     missing = suite.still_missing(names, read_results(directory))
     print(f"{len(names)} specs, {len(names) - len(missing)} are done already. Results: {directory}", flush=True)
     try:
-        run_on_lab(provider, Runner(program, directory, chosen.limit_s), missing, chosen)
+        run_on_lab(lab, Runner(program, directory, chosen.limit_s), missing, chosen)
     except KeyboardInterrupt:
         print("Interrupted. Run the command again to continue.", file=sys.stderr)
         return 130

@@ -125,6 +125,11 @@ class Lab:
     def get(self, *words: str) -> Any:
         return json.loads(self.kubectl("get", *words, "-o", "json"))
 
+    def has_nfs(self, machine: str) -> bool:
+        """Returns whether the machine's kernel has the client, also as a module that is not loaded."""
+        command = "modprobe nfs 2>/dev/null; grep --word-regexp --count nfs /proc/filesystems || true"
+        return self.ssh(machine, command).strip() != "0"
+
     def ssh_argv(self, machine: str, command: str) -> list[str]:
         """Runs a command as root on a machine."""
         return self.provider.access(self.spec.machine(machine)).argv(command)

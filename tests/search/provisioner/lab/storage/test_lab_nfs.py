@@ -16,17 +16,11 @@ EXPORTED = "/srv/nfs"
 INSTALL = "export DEBIAN_FRONTEND=noninteractive; apt-get update && apt-get install --yes --no-install-recommends"
 
 
-def has_nfs(lab: Lab, machine: str) -> bool:
-    """Returns whether the machine's kernel has the client, also as a module that is not loaded."""
-    command = "modprobe nfs 2>/dev/null; grep --word-regexp --count nfs /proc/filesystems || true"
-    return lab.ssh(machine, command).strip() != "0"
-
-
 @pytest.fixture(scope="module")
 def server(lab: Lab) -> Iterator[str]:
     """Returns the address of the server."""
     master = lab.masters[0]
-    if has_nfs(lab, master):
+    if lab.has_nfs(master):
         export = f"{EXPORTED} *(rw,no_subtree_check,no_root_squash)"
         lab.ssh(
             master,
@@ -34,7 +28,7 @@ def server(lab: Lab) -> Iterator[str]:
             timeout_s=300,
         )
     yield str(lab.spec.machine(master).address)
-    if has_nfs(lab, master):
+    if lab.has_nfs(master):
         lab.ssh(master, f": >/etc/exports && exportfs -ra && rm -r /etc/exports {EXPORTED}")
 
 
@@ -75,7 +69,7 @@ def test_pods_of_all_workers_share_an_nfs_volume(lab: Lab, server: str, namespac
     writer = build_pod("writer", lab.workers[0], "echo hello >/data/file && grep ' /data ' /proc/mounts", claimed)
     namespace.apply(volume, claim, writer)
     try:
-        if not has_nfs(lab, lab.workers[0]):
+        if not lab.has_nfs(lab.workers[0]):
             events = ("events", "--for=pod/writer", "--watch")
             process = lab.kubectl_process("--namespace", namespace.name, *events)
             assert process.stdout is not None
