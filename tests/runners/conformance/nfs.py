@@ -23,9 +23,9 @@ mount --bind "$3" "/srv$3"
 mount -t nfsd nfsd /proc/fs/nfsd
 exportfs -o ro,fsid=0,insecure,no_root_squash,no_subtree_check '*:/srv'
 exportfs -o rw,fsid=1,insecure,no_root_squash,no_subtree_check "*:/srv$3"
-rpc.mountd --no-nfs-version 3
+rpc.mountd -N 3
 trap 'rpc.nfsd 0; exportfs -au; exit' TERM
-rpc.nfsd --no-nfs-version 3 --grace-time 10 --lease-time 10
+rpc.nfsd -N 3 -G 10 -L 10
 echo NFS started
 sleep infinity &
 wait
@@ -38,7 +38,8 @@ def build_server() -> Tree:
     """Returns the kernel's server. Its script has the arguments and the message that the specs expect."""
     tree = _extract(["nfs-kernel-server", "mount"])
     tree.add(SCRIPT, make_file(SERVE.encode(), 0o755))
-    tree.add("var/lib/nfs/etab", make_file(b""))
+    for path in ("etc/exports", "var/lib/nfs/etab"):
+        tree.add(path, make_file(b""))
     return tree
 
 
