@@ -214,11 +214,11 @@ class CsiMounter:
                 log.warning('UnmountDevice failed for volume "%s" : %s', volume.name, error)
 
     async def _unstage(self, volume: CsiVolume) -> None:
+        self._staged.discard(volume.unique_name)  # the driver can unmount it, and still fail
         if self._layout.is_staged(volume):
             path = self._layout.staging_path(volume)
             await self._release_path(volume, "NodeUnstageVolume", staging_target_path=str(path))
         self._layout.forget_staging(volume)
-        self._staged.discard(volume.unique_name)
         self._on_release()
 
     async def _release_path(self, volume: CsiVolume, method: str, **path: Any) -> None:
