@@ -147,6 +147,7 @@ class _Kubelet:
         self._shared_storage, shared_volumes = self._make_shared_volumes()
         self._persistent_volumes = PersistentVolumes(
             client,
+            options.root,
             lambda: self._reporter.node,
             self._csi_volumes,
             NfsVolumes(options.root),

@@ -58,6 +58,14 @@ def needs_node(claim: Object, volume: Object) -> bool:
     return present is not None and volume_fields.capacity_of(volume) > parse_quantity(str(present))
 
 
+def is_withdrawn(claim: Object, size: str) -> bool:
+    """Returns whether the user has lowered the request below the size of an expansion.
+
+    The resizer accepts the new request only after the kubelet has reported that size as not possible.
+    """
+    return volume_fields.requested_size(claim) < parse_quantity(str(size))
+
+
 def has_obsolete_size(claim: Object, volume: Object) -> bool:
     """Returns whether the volume still has the annotation with its former size after the expansion is complete."""
     present = (status_of(claim).get("capacity") or {}).get("storage")

@@ -1,4 +1,4 @@
-"""Creates the kubelet's volumes for tests that need neither the API nor a CSI driver."""
+"""Creates the kubelet's volumes for tests that need no CSI driver."""
 
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
@@ -29,12 +29,12 @@ class _NoApi:
         return
 
 
-def make_volumes(root: Path) -> Volumes:
-    """Returns the kubelet's volumes below its directory `root`. All their requests to the API fail."""
-    client, env = Client(_NoApi()), Env()
+def make_volumes(root: Path, client: Client | None = None) -> Volumes:
+    """Returns the kubelet's volumes below its directory `root`. Without `client`, all their requests to the API fail."""
+    client, env = client or Client(_NoApi()), Env()
     sources = Sources(client, env)
     csi_drivers, events = Informers(client, env).get(CSI_DRIVERS), EventRecorder(client, "kubelet", env)
     csi_volumes = CsiVolumes(client, root, "n1", lambda: None, csi_drivers, sources, events, env)
     measurements = Measurements(CollectorRegistry())
-    persistent = PersistentVolumes(client, lambda: None, csi_volumes, NfsVolumes(root), measurements)
+    persistent = PersistentVolumes(client, root, lambda: None, csi_volumes, NfsVolumes(root), measurements)
     return Volumes(root, sources, persistent, measurements)

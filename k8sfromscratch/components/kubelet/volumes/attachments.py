@@ -34,9 +34,15 @@ RESOURCE_EXHAUSTED = 8
 
 
 class Attachments:
-    def __init__(self, client: Client, node: Callable[[], Object | None], layout: CsiLayout) -> None:
-        """`node` returns this node's object, or None if it is not registered yet."""
-        self._client, self._node, self._layout = client, node, layout
+    def __init__(
+        self,
+        client: Client,
+        node: Callable[[], Object | None],
+        layout: CsiLayout,
+        find_driver: Callable[[str], Object | None],
+    ) -> None:
+        """`node` returns this node's object, or None if it is not registered yet. `find_driver` returns a CSIDriver."""
+        self._client, self._node, self._layout, self._find_driver = client, node, layout, find_driver
         self._wanted: Counter[str] = Counter()
         """The volumes for which pods wait or which are being mounted. `layout` records all others."""
         self._changed = asyncio.Event()
@@ -145,6 +151,8 @@ class Attachments:
         return str(node["metadata"]["name"]) if is_ready else ""
 
     def _list_in_use(self) -> list[str]:
-        recorded = [*self._layout.staged(), *self._layout.all_uses(), *self.list_shared()]
-        names = {volume.unique_name for volume in recorded if volume.is_attached}
+        """Leaves out the volumes of a driver that no longer requires attachments, so that the controller deletes these."""
+        recorded = [*self._layout.staged(), *self._layout.all_uses()]
+        required = [volume for volume in recorded if csi.is_attach_required(self._find_driver(volume.driver))]
+        names = {volume.unique_name for volume in (*required, *self.list_shared()) if volume.is_attached}
         return sorted(names | self._wanted.keys())

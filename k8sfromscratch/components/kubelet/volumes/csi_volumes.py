@@ -55,7 +55,7 @@ class CsiVolumes:
         self._layout = CsiLayout(root, node_name)
         self._client, self._csi_drivers, self._events, self._env = client, csi_drivers, events, env
         self._expansion = NodeExpansion(client, events, env)
-        self.attachments = Attachments(client, node, self._layout)
+        self.attachments = Attachments(client, node, self._layout, csi_drivers.store.get)
         self.drivers = CsiDrivers(client, env, node, csi_drivers)
         self._mounter = CsiMounter(self._layout, self.drivers, self.attachments.update)
         self._requests = CsiRequests(self.drivers, csi_drivers, sources)

@@ -47,7 +47,10 @@ class NodeExpansion:
         except (ConfigError, DriverError, OSError) as error:
             text = f'MountVolume.NodeExpandVolume failed for volume "{name}" : {error}'
             self._events.event(pod, "Warning", "FileSystemResizeFailed", text)
-            phase = expansion.NODE_INFEASIBLE if isinstance(error, DriverError) and error.is_infeasible else ""
+            is_final = isinstance(error, DriverError) and (
+                error.is_infeasible or (not error.is_uncertain and expansion.is_withdrawn(claim, size))
+            )
+            phase = expansion.NODE_INFEASIBLE if is_final else ""
             await self._write_status(claim, expansion.fail(claim, phase, str(error), self._now()))
             return
         await self._write_status(claim, expansion.finish(claim, size))

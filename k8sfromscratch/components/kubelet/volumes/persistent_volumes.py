@@ -22,6 +22,7 @@ from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.common.records import record
 from k8sfromscratch.components.kubelet.decisions.volume_plugins import find_plugin
 from k8sfromscratch.components.kubelet.measurements import Measurements
+from k8sfromscratch.components.kubelet.volumes import single_pod
 from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiVolume
 from k8sfromscratch.components.kubelet.volumes.csi_volumes import CsiVolumes, Usage
 from k8sfromscratch.components.kubelet.volumes.group_ownership import set_group
@@ -56,6 +57,7 @@ class PersistentVolumes:
     def __init__(
         self,
         client: Client,
+        root: Path,
         node: Callable[[], Object | None],
         csi_volumes: CsiVolumes,
         nfs_volumes: NfsVolumes,
@@ -63,7 +65,8 @@ class PersistentVolumes:
         local_volumes: LocalVolumes | None = None,
         shared_volumes: SharedVolumes | None = None,
     ) -> None:
-        """`node` returns this node's object, or None if it is not registered yet."""
+        """`root` is the kubelet's directory, and `node` returns this node's object, or None if it is not registered yet."""
+        self._root = root
         self._measurements, self._local, self._shared = measurements, local_volumes, shared_volumes
         self._client, self._node, self._csi, self._nfs = client, node, csi_volumes, nfs_volumes
         self._ready: dict[str, dict[str, ReadyVolume]] = {}
@@ -110,6 +113,7 @@ class PersistentVolumes:
             if DRIVER in volume:
                 return await self._set_up_csi(pod, volume, None)
             return await self._set_up_nfs(pod, volume["name"], volume[NFS], None)
+        single_pod.reserve(self._root, pod["metadata"]["uid"], persistent)
         if DRIVER in persistent["spec"]:
             return await self._set_up_csi(pod, volume, persistent)
         name = persistent["metadata"]["name"]

@@ -74,10 +74,6 @@ class SharedVolumes:
         await self._use(link.name, partial(_prepare, pod, persistent) if is_new else lambda volume: None)
         if not is_new:
             return
-        # The scheduler does not know a pod that was deleted by force, and whose containers still run.
-        is_single = "ReadWriteOncePod" in volume_fields.access_modes(persistent)
-        if is_single and any(other.name == link.name for other in self._list_links("*", _ATTACHED)):
-            raise OSError("it has the access mode ReadWriteOncePod, and another pod of this node has not ended")
         link.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
         link.symlink_to(self._storage.root / link.name)
 
