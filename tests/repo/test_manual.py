@@ -71,7 +71,7 @@ def test_readme_repeats_the_figures_of_the_benchmarks() -> None:
 
 def test_readme_repeats_the_results_of_conformance_with_what_they_leave_out() -> None:
     page = " ".join((DOCS / "conformance.md").read_text().split())
-    required, further = re.findall(r"\*\*([\d,]+ of [\d,]+) specs\*\*", page)
+    required, *_, further = re.findall(r"\*\*([\d,]+ of [\d,]+) specs\*\*", page)
     *_, left_out = re.findall(r"[\d,]+ of them passed only when repeated\..*?were left out", page)
     assert list_missing_in_readme(f"{required} conformance specs", f"{further} further specs", left_out) == []
 

@@ -48,6 +48,14 @@ def test_a_section_stays_until_each_of_its_specs_has_run() -> None:
     assert text.partition("## Further specs")[2] == PAGE.read_text().partition("## Further specs")[2]
 
 
+def test_specs_that_need_another_lab_have_their_own_section() -> None:
+    spec = "[sig-storage] PersistentVolumes NFS with Single PV - PVC pairs create a PV"
+    run = Run("abc1234", "v1.36.3", [*SPECS, spec], [Result(spec, "passed", 1.0, "a.log")], {}, {})
+    text = update_page(PAGE.read_text(), run)
+    assert text.count("abc1234") == 1
+    assert "## Specs with NFS\n\nAt commit abc1234, **1 of 1 specs**" in text
+
+
 def test_no_reason_applies_to_an_ordinary_spec() -> None:
     for file in (FAILING, LEFT_OUT):
         assert not find_reason("[sig-node] Pods should run [NodeConformance]", yaml.safe_load(file.read_text()))
