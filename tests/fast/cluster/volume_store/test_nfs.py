@@ -14,3 +14,13 @@ def test_the_kernel_gets_the_address_and_each_version_in_turn():
 def test_the_users_version_is_the_only_one():
     (command,) = build_mount_commands("2001:db8::1", "/", Path("/mnt"), ["hard,nfsvers=4.1"])
     assert command[4:6] == ["hard,nfsvers=4.1,addr=2001:db8::1", "[2001:db8::1]:/"]
+
+
+def test_a_server_with_only_version_3_gets_its_remedy(monkeypatch) -> None:
+    monkeypatch.setenv("PATH", "")
+    errors = [
+        "mount: /mnt: mount(2) system call failed: Protocol not supported.",
+        "mount: /mnt: can't read superblock on a:/b.",
+    ]
+    assert "nolock" in nfs.explain_failure(["mount"], errors)
+    assert "nolock" not in nfs.explain_failure(["mount"], errors[:1])
