@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from k8sfromscratch.volume_store.nfs import build_mount_commands
+from k8sfromscratch.volume_store.nfs import build_mount_commands, explain_failure
 
 
 def test_the_kernel_gets_the_address_and_each_version_in_turn():
@@ -22,5 +22,5 @@ def test_a_server_with_only_version_3_gets_its_remedy(monkeypatch) -> None:
         "mount: /mnt: mount(2) system call failed: Protocol not supported.",
         "mount: /mnt: can't read superblock on a:/b.",
     ]
-    assert "nolock" in nfs.explain_failure(["mount"], errors)
-    assert "nolock" not in nfs.explain_failure(["mount"], errors[:1])
+    assert "nolock" in explain_failure(["mount"], errors)
+    assert "nolock" not in explain_failure(["mount"], errors[:1])
