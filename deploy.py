@@ -17,7 +17,7 @@ from k8sfromscratch.provisioning.members.changes import (
 from k8sfromscratch.provisioning.members.external_etcd import use_external_etcd
 from k8sfromscratch.provisioning.members.full_etcd import repair_etcd
 from k8sfromscratch.provisioning.members.reset import remember_state
-from k8sfromscratch.provisioning.operations.decorators import procedure
+from k8sfromscratch.provisioning.operations.decorators import procedure, rehearsed
 from k8sfromscratch.provisioning.operations.session import get_machine, name_kubeconfig_at_end
 from k8sfromscratch.provisioning.preflight.checks import preflight
 from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
@@ -41,6 +41,7 @@ from k8sfromscratch.roles.renewal import renewal
 from k8sfromscratch.roles.runtime import runtime
 
 
+@rehearsed
 def cluster(*, with_manifests: bool = True) -> None:
     """Your own deploy can call this function: `from k8sfromscratch.deploy import cluster`."""
     machine = get_machine()

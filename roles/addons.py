@@ -356,5 +356,7 @@ def _applied(machine: Machine, objects: Sequence[Object]) -> Commands:
         subject, _, reason = rest.partition(" ")
         is_new_node = subject.removeprefix("Node/") in new_nodes
         machine.announce("create" if is_new_node else action, subject, reason.strip("()"), place=CLUSTER)
+        if deployment.is_executing and not is_new_node:
+            deployment.note_change()  # the health checks of all machines depend on the add-ons
     if changes:
         yield FunctionCommand(lambda state, host: None, (), {})  # pyinfra counts a command as a change

@@ -11,8 +11,6 @@ import math
 from dataclasses import replace
 from typing import Any
 
-from pyinfra.context import host
-
 from k8sfromscratch.components.balancer.config import BalancerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
@@ -33,9 +31,9 @@ from k8sfromscratch.provisioning.files import PUBLIC, File
 from k8sfromscratch.provisioning.model.decisions.reserves import select_memory_reserve_mib, select_protected_mib
 from k8sfromscratch.provisioning.model.sections.nodes import format_taint
 from k8sfromscratch.provisioning.model.sections.programs import KUBELET_CONFIGURATION, build_kubelet_configuration
-from k8sfromscratch.provisioning.operations.decorators import role
-from k8sfromscratch.provisioning.operations.facts import Texts
-from k8sfromscratch.provisioning.operations.files import files
+from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
+from k8sfromscratch.provisioning.operations.facts import Files, Texts, read_fact
+from k8sfromscratch.provisioning.operations.files import Steps, select_changed
 from k8sfromscratch.provisioning.operations.services import healthy, removed_services, services
 from k8sfromscratch.provisioning.operations.units import Part, Service, combined_service, component
 from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
@@ -59,7 +57,7 @@ NODE_LOGINS = "/var/lib/kubelet/config.json"
 def node(machine: Machine) -> None:
     """Runs the kubelet, kube-proxy and flanneld. Call it on all machines, after `runtime` and `control_plane`."""
     if machine.settings.registry:
-        _add_registry_login(machine)
+        _registry_login("The registry's password")
     if machine.uses_balancer:
         services("apiserver-balancer", _balancer(machine))
         healthy("An apiserver is reachable", *select_checks(machine, "apiserver-balancer"))
@@ -184,12 +182,14 @@ def _balancer(machine: Machine) -> Service:
     return component(machine, "apiserver-balancer", "Load balancer for the Kubernetes API servers", flags, [authority])
 
 
-def _add_registry_login(machine: Machine) -> None:
+@machine_operation(lambda: {Texts: [NODE_LOGINS], Files: [NODE_LOGINS]})
+def _registry_login(machine: Machine) -> Commands:
     """Keeps the other entries of the kubelet's credentials."""
     address = f"{machine.deployment.masters[0].address}:{REGISTRY_PORT}"
-    present = host.get_fact(Texts, items=[NODE_LOGINS]).get(NODE_LOGINS, "")
+    present = read_fact(machine, Texts, [NODE_LOGINS]).get(NODE_LOGINS, "")
     try:
         text = machine.pki.login("registry").add_to_docker_config(present, address)
     except ValueError as error:
         raise StepFailed(f"{NODE_LOGINS} cannot get the registry's password: {error}. Correct or delete it") from error
-    files("The registry's password", [File(NODE_LOGINS, text)])
+    if changed := select_changed(machine, [File(NODE_LOGINS, text)], read_fact(machine, Files, [NODE_LOGINS])):
+        yield Steps(files=changed)

@@ -12,7 +12,7 @@ The branches run at the same time, and the failure of one does not end the other
 import json
 import secrets
 import signal
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache, partial
 from threading import get_ident
@@ -40,6 +40,8 @@ REQUEST_S = 35 * TIMEOUT_FACTOR
 """Longer than the apiserver waits for a webhook, so that its error arrives."""
 LIFE_S = round(600 * TIMEOUT_FACTOR)
 POLL_S = 0.3 * TIMEOUT_FACTOR
+NEIGHBORS = 3
+"""On each side of a node. Up to seven nodes thus test all their pairs."""
 
 
 def run(plan: Mapping[str, Any]) -> dict[str, Any]:
@@ -72,6 +74,16 @@ def list_serving_nodes(api: Api, namespace: str, service: str) -> set[str]:
     """Returns the nodes on which a Service has a ready endpoint."""
     slices = list_slices(api, namespace, service)
     return {endpoint.get("nodeName", "") for found in slices for endpoint in list_ready_endpoints(found)}
+
+
+def select_peers(node: str, nodes: Iterable[str]) -> list[str]:
+    """Returns the nodes with which a node exchanges packets: its neighbors in a ring of all names.
+
+    The ring has each node in both directions, and crosses each border between two groups that cannot reach each other.
+    """
+    ring = sorted(nodes)
+    place = ring.index(node)
+    return sorted({ring[(place + step) % len(ring)] for step in range(-NEIGHBORS, NEIGHBORS + 1)} - {node})
 
 
 class PodTest:
@@ -335,7 +347,7 @@ class PodTest:
 
     def _build_job(self, node: str, *, has_endpoint: bool) -> dict[str, Any]:
         """Returns the arguments of `pod_program.test`."""
-        others = {other: addresses for other, addresses in self._addresses.items() if other != node}
+        others = {other: self._addresses[other] for other in select_peers(node, self._addresses)}
         targets = {f"to {other}": (addresses[0], PORT, NAME) for other, addresses in others.items()}
         job: dict[str, Any] = {
             "node": node,
@@ -373,7 +385,7 @@ class PodTest:
     def _read(self, node: str) -> str:
         """The runtime may need a moment to write the last lines."""
         pods = self._result["pods"]
-        senders = [other for other in self._addresses if other != node and "mtu" in pods[other]]
+        senders = [other for other in select_peers(node, self._addresses) if "mtu" in pods[other]]
 
         def count() -> str:
             lines = {*self._read_log(node)}

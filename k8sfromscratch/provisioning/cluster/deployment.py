@@ -36,7 +36,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import Installation, MasterInstallation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
-from k8sfromscratch.provisioning.connections.remote import Check, Remote
+from k8sfromscratch.provisioning.connections.remote import Check, Remote, Survey
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.files import File
@@ -96,6 +96,10 @@ class Machine(Node):
         self.remote = remote
         self.login = login
         self.pending = Pending()
+        self.survey: Survey | None = None
+        """What a worker has reported when the preflight locked it. Without it, each part costs a command."""
+        self.surveyed_s = (0.0, 0.0)
+        """This host's time before and after that."""
         self.problems: list[str] = []
         """The requirements that it does not meet. Only a dry run and the checks before a restore continue with any."""
         self.loss = ""
@@ -132,11 +136,16 @@ class Machine(Node):
         """Whether this is a dry run, and a real one would first create or start the lab's machine."""
         return self.remote.presence in (Presence.TO_CREATE, Presence.TO_START)
 
+    @property
+    def is_untouched(self) -> bool:
+        """Whether what it has reported in this run is still valid. A master also reports the state of the cluster."""
+        return not (self.deployment.has_changed if self.is_master else self in self.deployment.changed)
+
     # What the machine had before this run
 
     @cached_property
     def facts(self) -> MachineFacts:
-        return self.remote.read_facts(system.list_modules(self.settings.backend))
+        return self.survey.facts if self.survey else self.remote.read_facts(system.list_modules(self.settings.backend))
 
     @cached_property
     def installation(self) -> Installation:
@@ -348,8 +357,8 @@ class Deployment:
     """True if a restore replaces the keys and the data. The roles only run their checks then, with temporary keys."""
     is_executing: bool = False
     """False while pyinfra prepares the operations, which is all that a dry run does."""
-    has_changed: bool = False
-    """False as long as it is certain that the machines are as they were before this run."""
+    changed: set[Machine] = field(default_factory=set)
+    """The machines whose state or health this run may have changed (`note_change`)."""
     inventory_file: Path | None = None
     machines: list[Machine] = field(default_factory=list)
     report: Report = field(default_factory=Report)
@@ -433,6 +442,15 @@ class Deployment:
         return Pki(self.key_store, self.data, self.settings, self.machines, lambda: self.user)
 
     @property
+    def has_changed(self) -> bool:
+        """False as long as it is certain that all machines are as they were before this run."""
+        return bool(self.changed)
+
+    def note_change(self, *machines: Machine) -> None:
+        """Call it before a change. Name the machines only if the change cannot affect any other worker."""
+        self.changed.update(machines or self.machines)
+
+    @property
     def is_rolling(self) -> bool:
         """Whether any machine has pending work."""
         return any(machine.pending.has_work for machine in self.machines)
@@ -478,6 +496,8 @@ class Procedure:
     """Can refuse the run before its first operation."""
     needs_changes: bool = False
     """True if `run` is left out when `plan` has found no change."""
+    is_local: bool = False
+    """True if `run` affects only the machines for which `plan` has found changes."""
     hook: str = ""
     """Its name in the setting `hooks`."""
     describe: Callable[[Deployment], None] | None = None

@@ -15,6 +15,7 @@ import pwd
 import shutil
 import tempfile
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -52,8 +53,10 @@ SOCKET_DIRECTORY_CHARS_MAX = 60
 POLL_S = 0.02
 SSH_FAILED = 255
 
-_RUN_SCRIPT = """sh -c 'read -r size && eval "$(head -c "$size")"'"""
+_READ_SCRIPT = 'read -r size && eval "$(head -c "$size")"'
+_RUN_SCRIPT = f"sh -c '{_READ_SCRIPT}'"
 """bash, zsh, fish and tcsh all read this line in the same way."""
+_LOGGED_IN = "k8sfromscratch-login-ends"
 _KEEP_OPEN = """
 trap '' INT
 exec 3<&0
@@ -153,6 +156,8 @@ class Connection:
         self._command = command
         self._master: Any = None
         self._socket = ""
+        self._waiting: Any = None
+        """The client of `log_in`, until `run` uses it."""
 
     def open(self) -> None:
         """Connects and logs in. Raises SshError."""
@@ -172,10 +177,52 @@ class Connection:
                     raise SshError(_summarize(log.read().decode(errors="replace")))
 
     def close(self) -> None:
+        self._end_waiting()
         if self._master is not None:
             self._master.stdin.close()
             self._master.wait()
             self._master = None
+
+    def _end_waiting(self) -> None:
+        client = self._waiting
+        self._waiting = None
+        if client is not None:
+            _end(client)
+
+    def log_in(self, script: str, timeout_s: float) -> Completed:
+        """Runs a script without input and error output. Its session then waits for the next `run`, which saves one.
+
+        The code is 0 if the script has ended. Raises as `run` does.
+        """
+        client = self._start_client()
+        text = f"( {script} ) </dev/null 2>/dev/null; echo {_LOGGED_IN}; {_READ_SCRIPT}"
+        output = b""
+        try:
+            with gevent.Timeout(timeout_s, TimeoutError()):
+                with suppress(BrokenPipeError):  # the output has the reason
+                    client.stdin.write(_frame(text))
+                    client.stdin.flush()
+                for line in iter(client.stdout.readline, b""):
+                    if line == f"{_LOGGED_IN}\n".encode():
+                        self._waiting = client
+                        return Completed(0, output, b"")
+                    output += line
+                errors = client.stderr.read()
+                return Completed(client.wait() or SSH_FAILED, output, errors)
+        finally:
+            if self._waiting is not client:
+                _end(client)
+
+    def _start_client(self) -> Any:
+        if self._master is None or self._master.poll() is not None:
+            raise ConnectionError(f"the SSH connection to {self._destination} has ended")
+        client = self._waiting
+        if client is not None and client.poll() is None:
+            self._waiting = None
+            return client
+        self._end_waiting()  # the server has closed the idle session
+        pipes: dict[str, Any] = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        return subprocess.Popen([*self._list_words("no"), _RUN_SCRIPT], **pipes)
 
     def run(self, script: str, stdin: Iterable[bytes] = (), timeout_s: float | None = None) -> Completed:
         """Runs a script with `sh` as the user that has logged in. The output includes that of the login shell.
@@ -183,24 +230,15 @@ class Connection:
         Raises TimeoutError, or ConnectionError if the connection has ended. It is not opened again, because a
         deployment's lock on the machine has ended with it.
         """
-        if self._master is None or self._master.poll() is not None:
-            raise ConnectionError(f"the SSH connection to {self._destination} has ended")
-        pipes: dict[str, Any] = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        client = subprocess.Popen([*self._list_words("no"), _RUN_SCRIPT], **pipes)
-        text = script.encode()
-        sending = gevent.spawn(_send, client.stdin, [b"%d\n%s" % (len(text), text)], stdin)
+        client = self._start_client()
+        sending = gevent.spawn(_send, client.stdin, [_frame(script)], stdin)
         reading = [gevent.spawn(stream.read) for stream in (client.stdout, client.stderr)]
         try:
             with gevent.Timeout(timeout_s or None, TimeoutError()):
                 gevent.joinall([sending, *reading], raise_error=True)
                 return Completed(client.wait(), reading[0].value, reading[1].value)
         finally:
-            if client.poll() is None:
-                client.kill()
-                client.wait()
-            gevent.killall([sending, *reading])
-            client.stdout.close()
-            client.stderr.close()
+            _end(client, [sending, *reading])
 
     def relay(self, port: int, client: Any) -> None:
         """Connects a socket to a port on the machine's 127.0.0.1, until one side ends the connection."""
@@ -210,6 +248,22 @@ class Connection:
     def _list_words(self, is_master: str, *flags: str) -> list[str]:
         control = _format({"controlmaster": is_master, "controlpath": quote_path(self._socket)})
         return [self._command[0], *flags, *control, *self._command[1:], "--", self._destination]
+
+
+def _frame(script: str) -> bytes:
+    text = script.encode()
+    return b"%d\n%s" % (len(text), text)
+
+
+def _end(client: Any, greenlets: Sequence[gevent.Greenlet] = ()) -> None:
+    if client.poll() is None:
+        client.kill()
+        client.wait()
+    gevent.killall(greenlets)
+    with suppress(BrokenPipeError):
+        client.stdin.close()
+    client.stdout.close()
+    client.stderr.close()
 
 
 def _send(stream: Any, *sources: Iterable[bytes]) -> None:

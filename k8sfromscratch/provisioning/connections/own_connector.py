@@ -124,7 +124,7 @@ class OwnConnector(BaseConnector):
             self._connection = Connection(destination, command)
             self._sudo_lock = Semaphore()
             self._connection.open()
-            self._is_root = self._log_in() == "0"
+            self._log_in()
         except SshError as error:
             self.disconnect()
             self.problem = f"{destination}: {explain_ssh_error(error)}"
@@ -147,16 +147,21 @@ class OwnConnector(BaseConnector):
         names = ("ssh_user", "ssh_port", "ssh_key", "ssh_known_hosts_file", "ssh_strict_host_key_checking")
         return select_options(*map(data.get, names))
 
-    def _log_in(self) -> str:
-        """Returns the user's ID."""
+    def _log_in(self) -> None:
+        """Finds out whether the user is root, and whether a sudo that the host needs works without further demands."""
+        sudo = f'; [ "$(id -u)" = 0 ] || {{ {Sudo().wrap("true")} >/dev/null && echo sudo; }}'
+        script = f"{PRELUDE}; id -u{sudo if self.host.data.get('_sudo') else ''}"
         try:
-            done = _remove_noise(self._connection.run(f"{PRELUDE}; id -u", timeout_s=LOGIN_S))
+            done = _remove_noise(self._connection.log_in(script, LOGIN_S))
         except OSError as error:
             raise SshError(f"the login runs no commands ({error!r})", LOGIN_REMEDY) from error
         output = (done.stdout + done.stderr).decode(errors="replace").strip()
-        if done.code != 0 or not done.stdout.strip().isdigit():
+        user, _, rest = output.partition("\n")
+        if done.code != 0 or not user.isdigit():
             raise SshError(f"the login runs no commands ({output[-200:] or 'no output'})", LOGIN_REMEDY)
-        return done.stdout.decode().strip()
+        self._is_root = user == "0"
+        if rest == "sudo":
+            self._sudo = self._sudo or Sudo()
 
     def _find_sudo(self, password: str | None) -> Sudo | Completed:
         """Returns what sudo demands, or its refusal."""

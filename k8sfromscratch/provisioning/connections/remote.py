@@ -14,6 +14,7 @@ import re
 import shlex
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
+from dataclasses import dataclass
 from typing import IO, Any, NamedTuple
 
 from k8sfromscratch.components.pki.config import Expectation
@@ -26,11 +27,18 @@ from k8sfromscratch.provisioning.connections.diagnosis_calls import DiagnosisCal
 from k8sfromscratch.provisioning.connections.installation import Installation, Installed
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
 from k8sfromscratch.provisioning.connections.proc_net import PRINT_TABLES
-from k8sfromscratch.provisioning.connections.shared_calls import SharedCalls
+from k8sfromscratch.provisioning.connections.shared_calls import (
+    SharedCalls,
+    SharedState,
+    build_shared_script,
+    name_reading_step,
+    parse_shared_state,
+)
 from k8sfromscratch.provisioning.connections.shell import (
     Presence,
     Result,
     Shell,
+    build_inline_call,
     build_optional_call,
     build_script,
     checking_answer,
@@ -49,6 +57,9 @@ DIAGNOSTIC_PART = r"(?m)^@@@ ((?:\w[\w.-]*/)*\w[\w.-]*)$([^@]*)"
 """Its name becomes a path in an archive, and must not lead out of the machine's folder."""
 RESET_S = 900
 RESPONSE_S = 14
+SURVEY_S = 30
+"""A machine that needs longer gets the single calls, whose own limits tell a slow machine from one that hangs."""
+END_OF_PART = "@@@end-of-a-part"
 DISK_S = 30
 """A machine under heavy load must not count as failed."""
 UPDATE_S = 7200
@@ -60,6 +71,46 @@ class Check(NamedTuple):
     unit: str
     words: str
     timeout_s: int = 60
+
+
+@dataclass(frozen=True)
+class Survey:
+    """All that the preflight reads of a worker."""
+
+    other_holder: tuple[str, str] | None
+    """The result of `Remote.lock`."""
+    facts: MachineFacts
+    shared_storage: SharedState
+    installation: Installation
+
+
+def build_health_test(checks: Sequence[Check], timeout_factor: float) -> str:
+    """Returns a command for a fact. Its last line has the result of `Remote.test_health`."""
+    arguments = {"checks": [check.words for check in checks], "within_s": 0, "timeout_factor": timeout_factor}
+    return build_inline_call("probe.test", timeout_factor, arguments)
+
+
+def _build_facts_script(modules: Sequence[str]) -> str:
+    script = build_script("machine_facts", MODULES=" ".join(modules), DIRECTORIES=" ".join(system.DIRECTORIES))
+    return f"{script}{PRINT_TABLES}; true"
+
+
+def _build_state_script() -> str:
+    script = build_script(
+        "installation",
+        FLAGS="|".join(installation.FLAGS),
+        CERTIFICATES=" ".join(fingerprints.CERTIFICATES),
+        SHIPPED_KEYS=" ".join(fingerprints.SHIPPED_KEYS),
+        ENCRYPTION_KEY=fingerprints.ENCRYPTION_KEY,
+    )
+    tool = build_optional_call("facts.read")
+    return f'{{\n{script}{PRINT_TABLES}; }} 2>/dev/null & facts=$({tool}) || exit; wait; printf "%s\\n" "$facts"'
+
+
+def _split_state(output: str) -> tuple[list[str], dict[str, Any]]:
+    """Returns the lines of `installation.sh`, and the result of `machine_tool.facts`."""
+    *lines, facts = output.splitlines()
+    return lines, json.loads(facts)
 
 
 class Remote(ContainerCalls, DiagnosisCalls, SharedCalls, VolumeCalls):
@@ -117,8 +168,13 @@ class Remote(ContainerCalls, DiagnosisCalls, SharedCalls, VolumeCalls):
 
         Returns the process and the holder if another deployment has the lock. It includes `require_response`.
         """
+        return self._parse_lock(self._shell.check(self._run_briefly(self._build_lock_script(holder))))
+
+    def _build_lock_script(self, holder: str) -> str:
         words = (LOCK_FILE, holder, str(self._shell.connection.local_process or ""), str(LOCK_WAIT_S * 10))
-        answer = self._shell.check(self._run_briefly(f"set -- {shlex.join(words)}\n{build_script('lock')}"))
+        return f"set -- {shlex.join(words)}\n{build_script('lock')}"
+
+    def _parse_lock(self, answer: str) -> tuple[str, str] | None:
         state, *other = answer.rpartition("\n")[2].split(" ", 2)
         if state not in ("free", "held"):
             raise StepFailed(f"{self._shell.name}: only SSH and @local are supported")
@@ -126,27 +182,31 @@ class Remote(ContainerCalls, DiagnosisCalls, SharedCalls, VolumeCalls):
 
     @checking_answer
     def read_facts(self, modules: Sequence[str]) -> MachineFacts:
-        script = build_script("machine_facts", MODULES=" ".join(modules), DIRECTORIES=" ".join(system.DIRECTORIES))
-        return parse_facts(self._shell.run(f"{script}{PRINT_TABLES}; true").splitlines())
+        return parse_facts(self._shell.run(_build_facts_script(modules)).splitlines())
 
     @checking_answer
     def read_installation(self, *, with_release: bool = True) -> Installation:
         return installation.parse_installation(*self._read_state(with_nodes=False, with_release=with_release))
 
     def _read_state(self, *, with_nodes: bool, with_release: bool) -> tuple[list[str], dict[str, Any]]:
-        """Returns the lines of `installation.sh`, and the result of `machine_tool.facts`."""
-        script = build_script(
-            "installation",
-            FLAGS="|".join(installation.FLAGS),
-            CERTIFICATES=" ".join(fingerprints.CERTIFICATES),
-            SHIPPED_KEYS=" ".join(fingerprints.SHIPPED_KEYS),
-            ENCRYPTION_KEY=fingerprints.ENCRYPTION_KEY,
-        )
-        tool = build_optional_call("facts.read")
-        both = f'{{\n{script}{PRINT_TABLES}; }} 2>/dev/null & facts=$({tool}) || exit; wait; printf "%s\\n" "$facts"'
         arguments = {"with_nodes": with_nodes, "with_release": with_release}
-        *lines, facts = self._shell.run_with_tool(both, arguments).splitlines()
-        return lines, json.loads(facts)
+        return _split_state(self._shell.run_with_tool(_build_state_script(), arguments))
+
+    @checking_answer
+    def survey(self, holder: str, modules: Sequence[str], *, asks_server: bool) -> Survey:
+        """Does `lock`, `read_facts`, `read_shared_storage` and `read_installation` in one command."""
+        shared = build_shared_script(self._shell) + name_reading_step(asks_server=asks_server)
+        parts = (self._build_lock_script(holder), _build_facts_script(modules), shared)
+        script = "".join(f"(\n{part}\n) </dev/null || exit\necho {END_OF_PART}\n" for part in parts)
+        arguments = {"with_nodes": False, "with_release": True}
+        output = self._shell.run_with_tool(script + _build_state_script(), arguments, SURVEY_S)
+        lock, facts, storage, state = (part.removesuffix("\n") for part in output.split(f"{END_OF_PART}\n"))
+        return Survey(
+            self._parse_lock(lock),
+            parse_facts(facts.splitlines()),
+            parse_shared_state(storage),
+            installation.parse_installation(*_split_state(state)),
+        )
 
     @checking_answer
     def probe_ports(

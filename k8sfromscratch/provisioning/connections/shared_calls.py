@@ -30,6 +30,15 @@ def build_shared_script(shell: Shell) -> str:
     return build_script("shared", LIMIT_S=str(limit_s), MARK=shared.MARK, FOLDER=shared.FOLDER)
 
 
+def name_reading_step(*, asks_server: bool) -> str:
+    return "test_shared" if asks_server else "read_shared"
+
+
+def parse_shared_state(output: str) -> SharedState:
+    record, _, problem = output.partition("\n")
+    return SharedState(Source.parse(record), problem.strip()) if record else SharedState()
+
+
 class SharedCalls:
     _shell: Shell
 
@@ -42,8 +51,7 @@ class SharedCalls:
 
     @checking_answer
     def read_shared_storage(self, *, asks_server: bool = True) -> SharedState:
-        record, _, problem = self._run_shared_step("test_shared" if asks_server else "read_shared").partition("\n")
-        return SharedState(Source.parse(record), problem.strip()) if record else SharedState()
+        return parse_shared_state(self._run_shared_step(name_reading_step(asks_server=asks_server)))
 
     def offer_shared_proof(self, source: Source, proof: str) -> None:
         self._mount(source)

@@ -216,6 +216,12 @@ def _build_call(command: str) -> str:
     return f"{layout.PYTHON} -I {TOOL_DIRECTORY}/{pack_tool()[0]} {command}"
 
 
+def build_inline_call(command: str, timeout_factor: float, arguments: dict[str, Any]) -> str:
+    """Returns a shell command that needs no input. The tool must be on the machine, and no argument may be a secret."""
+    call = f"KFS_TOOL_TIMEOUT_FACTOR={timeout_factor} {_build_call(command)}"
+    return f"{layout.SET_PATH}; printf %s {shlex.quote(json.dumps(arguments))} | {call}"
+
+
 def build_optional_call(command: str) -> str:
     """Returns a shell command that runs a function of the machine tool, or prints `{}` on a machine without our Python."""
     return f'if [ -x {layout.PYTHON} ]; then {_build_call(command)}; else cat >/dev/null; echo "{{}}"; fi'

@@ -45,7 +45,7 @@ def take_newer_keys(deployment: Deployment, masters: Iterable[Master]) -> None:
 def update_copies(deployment: Deployment, files: dict[str, str]) -> None:
     """Adds files to the keys, and writes all changes since the role `pki` to the masters of this run."""
     keys = deployment.key_store.record(files)
-    deployment.has_changed = True
+    deployment.note_change(*deployment.masters)
     for master in deployment.active_masters:
         master.remote.write_keys(keys)
 

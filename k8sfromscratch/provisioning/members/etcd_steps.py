@@ -53,7 +53,7 @@ def report_step(deployment: Deployment, step: Step) -> None:
     done = f"{step.name}: {step.action.value[0]} {step.subject}"
     logger.info(f"    {done}: done")
     deployment.irreversible_steps.append(done)
-    deployment.has_changed = True
+    deployment.note_change()
 
 
 def _wait_for_plan(cluster: ObservedCluster, with_removals: bool) -> tuple[ObservedCluster, tuple[Step, ...]]:

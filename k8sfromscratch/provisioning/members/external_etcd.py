@@ -107,7 +107,7 @@ def _run(deployment: Deployment) -> None:
     for master in deployment.active_masters:
         is_serving = master.installation.is_serving
         if _has_member(master) or (_is_changed(master) and not is_serving):
-            deployment.has_changed = True
+            deployment.note_change()
             master.remote.remove_services(["etcd", *([] if is_serving else ["kube-apiserver"])])
             master.remote.set_data_aside(f"before-{format_time(deployment.clock.now())}")
 

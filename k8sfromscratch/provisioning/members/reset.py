@@ -64,7 +64,7 @@ def _split_certificates(bundle: str) -> set[str]:
     return set("".join(bundle.split()).split("-----ENDCERTIFICATE-----")) - {""}
 
 
-remember_state = Procedure("Base | Remember the original state", _remember, _plan_record)
+remember_state = Procedure("Base | Remember the original state", _remember, _plan_record, is_local=True)
 """Saves the state that `reset` restores. It precedes the first role."""
 reset_machines = Procedure(
     "Reset | Remove the cluster",

@@ -60,7 +60,29 @@ def procedure(step: Procedure) -> None:
         if step.run is not None:
             _declare(step.title, lambda: _take_part(step, machine), _get_elevation())
 
-    _enter(step.hook, declare)
+    if step.run is None or ctx_host.get() not in get_session().rehearsing:
+        _enter(step.hook, declare)
+
+
+def rehearsed(function: Callable[P, None]) -> Callable[P, None]:
+    """Lets the plan of a deploy read the facts of all its roles in one round trip (`read_ahead`).
+
+    For a plan, pyinfra evaluates each operation at once, when the later ones are still unknown. The deploy therefore runs
+    twice. The first run has the preflight and the roles, but no hooks, and its operations only declare their facts.
+    """
+
+    @wraps(function)
+    def run(*arguments: P.args, **keywords: P.kwargs) -> None:
+        rehearsing = get_session().rehearsing
+        if state.check_for_changes:
+            rehearsing.add(ctx_host.get())
+            try:
+                function(*arguments, **keywords)
+            finally:
+                rehearsing.remove(ctx_host.get())
+        function(*arguments, **keywords)
+
+    return run
 
 
 def machine_operation(
@@ -119,12 +141,13 @@ def _enter(name: str, work: Callable[[Machine], object]) -> None:
         return
     if machine.problems and (is_checks_only or not session.deployment.is_before_restore):
         return
-    for hook in machine.settings.hooks:
+    hooks = () if ctx_host.get() in session.rehearsing else machine.settings.hooks
+    for hook in hooks:
         if hook.before == name:
             local.include(hook.deploy)
     with session.ending_on_errors():
         work(machine)
-    for hook in machine.settings.hooks:
+    for hook in hooks:
         if hook.after == name:
             local.include(hook.deploy)
 
@@ -132,7 +155,7 @@ def _enter(name: str, work: Callable[[Machine], object]) -> None:
 def _declare(name: str, commands: Callable[[], Commands], arguments: dict[str, Any]) -> None:
     session = get_session()
     host = ctx_host.get()
-    if host not in session.checking_only:
+    if host not in session.checking_only and host not in session.rehearsing:
         _operation(commands=commands, name=name, **arguments)
         session.described.add((host, host.op_hash_order[-1]))
         session.own_operations.add(host.op_hash_order[-1])
@@ -140,10 +163,12 @@ def _declare(name: str, commands: Callable[[], Commands], arguments: dict[str, A
 
 @operation()
 def _operation(commands: Callable[[], Commands]) -> Any:
-    deployment = get_session().deployment
+    machine = get_machine()
+    deployment = machine.deployment
     try:
         for command in commands():
-            deployment.has_changed |= deployment.is_executing
+            if deployment.is_executing:
+                deployment.note_change(machine)
             yield command
     except HostFailed:
         return
@@ -215,9 +240,9 @@ def _execute(step: Procedure, deployment: Deployment, leader: Machine, op_hash: 
     before = {machine: len(deployment.report.changes[machine.name]) for machine in machines}
     error = None
     try:
-        has_changes = [_announce(step, machine) for machine in machines]
-        if any(has_changes) or not step.needs_changes:
-            deployment.has_changed |= any(has_changes)
+        if planned := [machine for machine in machines if _announce(step, machine)]:
+            deployment.note_change(*(planned if step.is_local else ()))
+        if planned or not step.needs_changes:
             step.run(deployment)
     except (ProvisioningError, OSError) as failure:
         error = failure

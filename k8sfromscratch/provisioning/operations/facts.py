@@ -90,7 +90,8 @@ class Certificates(FactBase[dict[str, str]]):
 
     def command(self, items: Sequence[str]) -> str:
         select = "/client-certificate-data:/p; /^-----BEGIN CERTIFICATE/,/^-----END CERTIFICATE/p"
-        return f"for f in {' '.join(items)}; do echo \"$f $(sed -n '{select}' $f | tr '\\n' '|')\"; done"
+        lines = f"[ ! -f $f ] || sed -n '{select}' $f | tr '\\n' '|'"
+        return f'for f in {" ".join(items)}; do echo "$f $({lines})"; done'
 
     def process(self, output: list[str]) -> dict[str, str]:
         return {path: text.replace("|", "\n") for path, _, text in (line.partition(" ") for line in output)}

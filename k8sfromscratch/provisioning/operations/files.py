@@ -16,6 +16,7 @@ from k8sfromscratch.provisioning.files import CertificateFile, File, archive, bu
 from k8sfromscratch.provisioning.notices import logger
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.facts import Certificates, Files, FileState, Texts, read_fact
+from k8sfromscratch.provisioning.operations.read_ahead import Reads
 from k8sfromscratch.provisioning.plan import THIS_HOST, Change, build_diff, format_change
 
 
@@ -33,7 +34,15 @@ class Steps(StringCommand):
             super().__init__(words)
 
 
-@machine_operation(lambda wanted, unwanted=(), **_: {Files: [*(file.path for file in wanted), *unwanted]})
+def list_reads(wanted: Sequence[File], paths: Sequence[str] = ()) -> Reads:
+    """Returns the facts that `select_changed` needs for these files, and the state of further paths."""
+    return {
+        Files: [*(file.path for file in wanted), *paths],
+        Certificates: [file.path for file in wanted if isinstance(file, CertificateFile)],
+    }
+
+
+@machine_operation(lambda wanted, unwanted=(), **_: list_reads(wanted, unwanted))
 def files(
     machine: Machine, wanted: Sequence[File], unwanted: Sequence[str] = (), *, unless: Callable[[], bool] = bool
 ) -> Commands:
@@ -92,7 +101,7 @@ def _keep_renewed(machine: Machine, wanted: list[File], present: Mapping[str, Fi
         for file in wanted
         if isinstance(file, CertificateFile) and file.path in present and present[file.path].sha256 != file.sha256
     }
-    texts = host.get_fact(Certificates, items=list(differing)) if differing else {}
+    texts = read_fact(machine, Certificates, list(differing)) if differing else {}
     now = machine.deployment.clock.now()
     kept = {
         path: replace(file, content=file.keep_renewed(texts.get(path, ""), now)) for path, file in differing.items()

@@ -3,25 +3,37 @@
 import shlex
 from collections.abc import Callable, Sequence
 
-from pyinfra.api import FileUploadCommand
-from pyinfra.context import host
+from pyinfra.api import FactBase, FileUploadCommand
+from pyinfra.context import state
 
 from k8sfromscratch.machine_tool.layout import CTR, UPLOADS
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.images import transfer
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
-from k8sfromscratch.provisioning.operations.facts import CommandSucceeds, ContainerdImages, DockerImages, read_fact
+from k8sfromscratch.provisioning.operations.facts import ContainerdImages, DockerImages, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps
 
-IS_STOPPED = f"{CTR} --version && ! systemctl is-active containerd kfs-containerd"
-"""`is-active` succeeds if one of the units runs."""
+
+class ContainerdIsStopped(FactBase[bool]):
+    """Whether the machine has containerd, and it does not run. It ignores its items."""
+
+    default = bool
+
+    def command(self, items: Sequence[str]) -> str:
+        """`is-active` succeeds if one of the units runs."""
+        return f"! ( {CTR} --version && ! systemctl is-active containerd kfs-containerd ) >/dev/null 2>&1 || echo yes"
+
+    def process(self, output: list[str]) -> bool:
+        return output == ["yes"]
 
 
-@machine_operation(lambda wanted: {ContainerdImages: ()})
+@machine_operation(
+    lambda wanted: {ContainerdImages: ()} | ({ContainerdIsStopped: ()} if state.check_for_changes else {})
+)
 def containerd_images(machine: Machine, wanted: Sequence[Image]) -> Commands:
     """Imports the images that containerd does not have or has with other content."""
-    if not machine.deployment.is_executing and host.get_fact(CommandSucceeds, check=IS_STOPPED):
+    if not machine.deployment.is_executing and read_fact(machine, ContainerdIsStopped, ()):
         machine.deployment.report.notes.append(
             f"containerd does not run on {machine.name}, so the plan lacks its images"
         )

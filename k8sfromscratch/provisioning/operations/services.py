@@ -19,7 +19,8 @@ from k8sfromscratch.provisioning.files import FRESH, File, render
 from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET, STOPPED, needs_drain
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.facts import Files, FileState, Units, UnitState, read_fact
-from k8sfromscratch.provisioning.operations.files import Steps, select_changed
+from k8sfromscratch.provisioning.operations.files import Steps, list_reads, select_changed
+from k8sfromscratch.provisioning.operations.read_ahead import PassedChecks, Reads
 from k8sfromscratch.provisioning.operations.session import get_session
 from k8sfromscratch.provisioning.operations.units import Service, build_unit_file, hash_file
 
@@ -30,6 +31,11 @@ ENABLE = "systemctl --quiet --root=/ enable"
 def _list_paths(wanted: Sequence[Service]) -> list[str]:
     files = [file.path for service in wanted for file in (*service.files, service.unit_file)]
     return list(dict.fromkeys((*files, *(service.command[0] for service in wanted if service.program))))
+
+
+def _list_reads(wanted: Sequence[Service], units: Sequence[str], *paths: str) -> Reads:
+    files = [file for service in wanted for file in service.files]
+    return {**list_reads(files, [*_list_paths(wanted), *paths]), Units: units}
 
 
 def _list_drift(wanted: Service, found: UnitState) -> list[str]:
@@ -57,7 +63,7 @@ def _explain_restart(machine: Machine, wanted: Service, written: FileState | Non
     return "its unit was edited" if written is None or written.sha256 != wanted.unit_file.sha256 else ""
 
 
-@machine_operation(lambda *wanted, **_: {Files: _list_paths(wanted), Units: [service.unit for service in wanted]})
+@machine_operation(lambda *wanted, **_: _list_reads(wanted, [service.unit for service in wanted]))
 def services(machine: Machine, *wanted: Service, checks: Sequence[Check] = ()) -> Commands:
     """Writes the services' files and units, and enables and starts them.
 
@@ -142,7 +148,7 @@ def removed_services(machine: Machine, *units: str, with_rollout: bool = False) 
         yield f"systemctl --quiet disable --now {' '.join(present)} && rm -f {paths} && systemctl daemon-reload"
 
 
-@machine_operation(lambda *checks: {Check: checks})
+@machine_operation(lambda *checks: {PassedChecks: checks})
 def healthy(machine: Machine, *checks: Check) -> Commands:
     """Waits until the checks succeed, or fails with the causes. Waiting is not a change.
 
@@ -161,10 +167,9 @@ def _name_trigger(wanted: Service, kind: str) -> str:
 
 
 @machine_operation(
-    lambda wanted, kind, **_: {
-        Files: [*_list_paths([wanted]), f"{UNITS}/{_name_trigger(wanted, kind)}"],
-        Units: [_name_trigger(wanted, kind)],
-    }
+    lambda wanted, kind, **_: _list_reads(
+        [wanted], [_name_trigger(wanted, kind)], f"{UNITS}/{_name_trigger(wanted, kind)}"
+    )
 )
 def triggered_service(machine: Machine, /, wanted: Service, kind: str, **values: object) -> Commands:
     """Writes a service, and starts its `timer` or `socket` from `templates/systemd/NAME.KIND.j2` with the `values`."""

@@ -55,6 +55,8 @@ class Session(BaseStateCallback):
         """The hashes of the operations of roles and procedures."""
         self.checking_only: set[Host] = set()
         """The hosts whose roles run only their checks at the moment."""
+        self.rehearsing: set[Host] = set()
+        """The hosts whose roles only declare their facts at the moment (`rehearsed`)."""
         self.has_failed = False
         self._reported: set[str] = set()
         self.names_kubeconfig = False
@@ -111,7 +113,7 @@ class Session(BaseStateCallback):
             self.deployment.is_executing = True
             self.deployment.forget_pending()  # pyinfra may have evaluated the operations before, to predict changes
         if op_hash in state.ops[host] and (host, op_hash) not in self.described:
-            self.deployment.has_changed = True
+            self.deployment.note_change()
 
     def operation_end(self, state: State, op_hash: str) -> None:  # type: ignore[override]
         waiting = [machine.name for machine in self.deployment.active if machine.pending.has_work]
@@ -216,4 +218,4 @@ def announce(action: str, subject: str, detail: str = "") -> None:
     host = ctx_host.get()
     get_machine().announce(action, subject, detail)
     get_session().described.add((host, host.current_op_hash))
-    get_session().deployment.has_changed = True
+    get_session().deployment.note_change()

@@ -34,7 +34,7 @@ CONNECT_S = 8
 
 @once
 def _check_all(deployment: Deployment) -> None:
-    hold_lock(deployment)
+    hold_lock(deployment, with_survey=True)
     refuse(_check_pin(deployment))
     cluster = observe_cluster(deployment)
     problems = deployment.report.problems
@@ -144,11 +144,11 @@ def _check_machine(machine: Machine) -> list[str]:
     clock = machine.deployment.clock
     before_s = clock.now().timestamp()
     facts = machine.facts
-    after_s = clock.now().timestamp()
+    asked_s = machine.surveyed_s if machine.survey else (before_s, clock.now().timestamp())
     wanted = build_requirements(machine, has_fixed_ranges=_has_fixed_ranges(machine.deployment))
     for warning in list_warnings(facts, wanted):
         machine.deployment.report.notify(f"{machine.name}: {warning}")
-    problems = find_unmet_requirements(facts, wanted, (before_s, after_s))
+    problems = find_unmet_requirements(facts, wanted, asked_s)
     # The role `base` opens firewalld.
     return problems if problems or facts.deployed or FIREWALLD in facts.active_units else _check_firewall(machine)
 

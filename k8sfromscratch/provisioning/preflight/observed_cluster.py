@@ -165,12 +165,15 @@ def observe_cluster(deployment: Deployment) -> ObservedCluster:
     ]
     masters = {(master.name, master.address) for master in deployment.masters}
     were_masters = {machine.address for machine in known if machine.was_master}
+    surveys = {(machine.name, machine.address): machine.survey for machine in deployment.machines}
 
     def read(key: tuple[str, str]) -> Installation | str:
         _, address = key
         if key in formers and address in successors:
             return successors[address]
         is_master = formers[key].was_master if key in formers else key in masters or address in were_masters
+        if not is_master and (survey := surveys.get(key)):
+            return _require_root(survey.installation)
         return _read(remotes[key], is_master)
 
     found = dict(run_on_all(read, [key for key in remotes if key not in excluded_workers]))
@@ -260,6 +263,10 @@ def _read(remote: Remote, is_master: bool, *, with_nodes: bool = True, with_rele
         return error.reason
     except StepFailed as error:
         return str(error) if remote.is_root() else f"{NO_SUDO} ({error})"
+    return _require_root(found)
+
+
+def _require_root(found: Installation) -> Installation | str:
     return found if found.uid == 0 else NOT_ROOT.format(uid=found.uid)
 
 

@@ -68,7 +68,7 @@ def settle(deployment: Deployment) -> None:
             for workload, pod in found.list_crowded():
                 if moves[describe(workload)] < MOVES_MAX:
                     moves[describe(workload)] += 1
-                    deployment.has_changed = True
+                    deployment.note_change()
                     master.remote.evict(pod["metadata"]["namespace"], pod["metadata"]["name"])
                     problems.append(f"{describe(workload)}: a pod moves to another node")
         except StepFailed as error:

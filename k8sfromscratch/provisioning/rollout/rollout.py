@@ -114,7 +114,7 @@ def _confirm(deployment: Deployment) -> None:
     uncommitted = [
         machine
         for machine in deployment.active
-        if deployment.has_changed or not machine.installation.release.is_committed
+        if not machine.is_untouched or not machine.installation.release.is_committed
     ]
     run_on_working(lambda machine: machine.remote.commit(), uncommitted)
 

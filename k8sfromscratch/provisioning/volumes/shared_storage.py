@@ -11,13 +11,20 @@ from k8sfromscratch.provisioning.connections.shared_calls import SharedState
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.model.decisions.local_volumes import list_shared_volumes, list_users
 from k8sfromscratch.provisioning.plan import Change
-from k8sfromscratch.provisioning.preflight.shared_storage import REMEDY, describe_problem, prove, read_states
+from k8sfromscratch.provisioning.preflight.shared_storage import REMEDY, describe_problem, prove
 from k8sfromscratch.volume_store.shared import FOLDER, Source
+
+
+def _read_state(machine: Machine, *, asks_server: bool) -> SharedState:
+    """A server that has failed in the survey gets a second attempt."""
+    if machine.survey and machine.is_untouched and not machine.survey.shared_storage.problem:
+        return machine.survey.shared_storage
+    return machine.remote.read_shared_storage(asks_server=asks_server)
 
 
 def _plan(machine: Machine) -> Iterator[Change]:
     source = machine.deployment.shared_storage
-    earlier = None if machine.is_new else machine.remote.read_shared_storage(asks_server=False).source
+    earlier = None if machine.is_new else _read_state(machine, asks_server=False).source
     if earlier != source:
         yield Change(
             machine.name, "create" if source else "delete", "the link to the shared storage", str(source or earlier)
@@ -37,7 +44,8 @@ def _run(deployment: Deployment) -> None:
 def _connect(deployment: Deployment) -> list[str]:
     """Returns the problems, with their remedies."""
     source = deployment.shared_storage
-    states = read_states([*dict.fromkeys((deployment.leading_master, *deployment.active))])
+    machines = dict.fromkeys((deployment.leading_master, *deployment.active))
+    states = run_on_all(lambda machine: _read_state(machine, asks_server=True), machines)
     new = [machine for machine in deployment.active if states[machine].source != source]
     earlier = next((state.source for state in states.values() if state.source not in (None, source)), None)
     if earlier:
@@ -99,5 +107,5 @@ def _require_volumes(deployment: Deployment, source: Source, author: Machine) ->
         )
 
 
-connect_shared_storage = Procedure("Storage | The machines share their files", _run, _plan)
+connect_shared_storage = Procedure("Storage | The machines share their files", _run, _plan, is_local=True)
 """It follows the role `node`."""

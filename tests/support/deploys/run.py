@@ -38,7 +38,8 @@ from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, 
 from k8sfromscratch.provisioning.connections.installation import Installation, MasterInstallation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
-from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.connections.remote import Check, Survey
+from k8sfromscratch.provisioning.connections.shared_calls import SharedState
 from k8sfromscratch.provisioning.connections.shell import Presence, Shell
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
@@ -100,6 +101,9 @@ class _Remote(MasterRemote):
 
     def lock(self, holder: str) -> None:
         return None
+
+    def survey(self, *_: Any, **__: Any) -> Survey:
+        return Survey(None, self.read_facts(), SharedState(), self.read_installation())
 
     def probe_ports(self, *_: Any) -> list[tuple[str, int, str]]:
         return []

@@ -30,7 +30,7 @@ from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.model.decisions.observations import Observed
 from k8sfromscratch.provisioning.operations import decorators, session
-from k8sfromscratch.provisioning.operations.read_ahead import ReadAhead
+from k8sfromscratch.provisioning.operations.read_ahead import PassedChecks, ReadAhead
 from k8sfromscratch.provisioning.runner.callbacks import OWN_REMEDY
 from tests.support.fake_machines import commands
 from tests.support.fake_machines.network import Network
@@ -74,7 +74,12 @@ class _Host:
                 raise AssertionError("the network has reached a machine that is down")
         if self._network.delay_s:
             self._network.clock.sleep(self._network.delay_s)
-        return self._fake.get_fact(fact, **arguments)
+        self._network.commands[self.machine.name] += 1
+        answer = self._fake.get_fact(fact, **arguments)
+        checks = arguments.get("facts", {}).get(PassedChecks)
+        if checks and f"{self.machine.name} test_health" not in self._network.failing:
+            answer[PassedChecks] = [*filter(cast(Any, self.machine.remote)._passes, checks)]
+        return answer
 
     def execute(self, role: str, command: object) -> None:
         if isinstance(command, FunctionCommand):
@@ -198,7 +203,7 @@ class Executor:
             self.done.append(step)
         host.current_op_hash = place
         for command in operation.list_commands():
-            self._deployment.has_changed = True
+            self._deployment.note_change(host.machine)
             host.execute(operation.role, command)
 
 

@@ -14,7 +14,8 @@ from k8sfromscratch.provisioning.connections.container_calls import Trial
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, Installed, MasterInstallation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
-from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.connections.remote import Check, Survey
+from k8sfromscratch.provisioning.connections.shared_calls import SharedState
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File
@@ -35,6 +36,7 @@ MASTERS_FILES = (
     *(f"{layout.PKI}/{name}" for name in ("etcd/", "apiserver", "front-proxy-", "sa.", "signer-ca.", "trusted-ca.")),
 )
 """The beginnings of their paths."""
+SURVEYED = ("lock", "read_facts", "read_shared_storage", "read_installation")
 DAMAGE = (
     "is_on",
     "hangs",
@@ -126,12 +128,30 @@ class MachineCalls(MasterRemote):
 
     @reading
     def lock(self, holder: str) -> tuple[str, str] | None:
+        return self._lock(holder)
+
+    def _lock(self, holder: str) -> tuple[str, str] | None:
         if self._host.lock is None and holder:
             self._host.lock = ("", holder)
         return self._host.lock if self._host.lock and self._host.lock[0] else None
 
     @reading
+    def survey(self, holder: str, modules: Sequence[str], *, asks_server: bool) -> Survey:
+        if any(f"{self._name} {part}" in self._network.failing for part in SURVEYED):
+            raise self._fail("a part of the survey has failed")
+        return Survey(
+            self._lock(holder), self._describe_facts(), self._describe_storage(), self._describe_installation(True)
+        )
+
+    def _describe_storage(self) -> SharedState:
+        source = self._host.shared_source
+        return SharedState(source, self._host.storage_problem) if source else SharedState()
+
+    @reading
     def read_facts(self, modules: Sequence[str]) -> MachineFacts:
+        return self._describe_facts()
+
+    def _describe_facts(self) -> MachineFacts:
         host, now_s = self._host, self._network.clock.now().timestamp()
         addresses = tuple((address, "eth0") for address in host.addresses)
         usual = MachineFacts(

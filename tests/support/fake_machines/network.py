@@ -1,12 +1,13 @@
 """The way from the control host to the fake machines during one run. It records the calls, and injects the faults."""
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-from k8sfromscratch.provisioning.connections.remote import DISK_S, RESPONSE_S
+from k8sfromscratch.provisioning.connections.remote import DISK_S, RESPONSE_S, SURVEY_S
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from tests.support.fake_machines import invariants
 from tests.support.fake_machines.host import Host
@@ -14,7 +15,7 @@ from tests.support.fake_machines.world import VirtualClock, World
 
 HANG_S = 300
 """The usual time limit of a command."""
-LIMITS_S = {"lock": RESPONSE_S, "require_response": RESPONSE_S, "require_writable": DISK_S}
+LIMITS_S = {"lock": RESPONSE_S, "require_response": RESPONSE_S, "require_writable": DISK_S, "survey": SURVEY_S}
 
 
 class Call(NamedTuple):
@@ -44,6 +45,8 @@ class Network:
     is_checked: bool = True
     """The invariants compare all machines after each call, which takes too long in a large fleet."""
     calls: list[Call] = field(default_factory=list)
+    commands: Counter[str] = field(default_factory=Counter)
+    """The number of calls and facts on each machine."""
     given_up: set[str] = field(default_factory=set)
     violations: list[str] = field(default_factory=list)
 
@@ -53,6 +56,7 @@ class Network:
     ) -> Iterator[None]:
         """Surrounds the work of one call. Raises StepFailed instead if the machine is dead or the call must fail."""
         self.calls.append(call := Call(name, method, arguments, changes))
+        self.commands[name] += 1
         if host is None or not host.is_on:
             raise Unreachable(name, "it could not be reached")
         if self.delay_s:

@@ -13,6 +13,7 @@ from typing import IO, Any, cast
 from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, TAKEN, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
+from k8sfromscratch.machine_tool.pod_test import select_peers
 from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.connections.volume_calls import Room
 from k8sfromscratch.provisioning.model.decisions.differences import Step
@@ -95,7 +96,7 @@ class RepairCalls(MachineCalls):
         """Fake machines have no pod network, so it never fails. `tests/search/provisioner/clusters/damaged` breaks a real one."""
         self._get_api(writes=True)
         nodes = plan.nodes
-        pods = {name: {"received": {other: ["small", "full"] for other in nodes if other != name}} for name in nodes}
+        pods = {name: {"received": {other: ["small", "full"] for other in select_peers(name, nodes)}} for name in nodes}
         return PodTestResult({name: pod | {"service": ""} for name, pod in pods.items()})
 
     @reading

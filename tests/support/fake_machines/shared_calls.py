@@ -17,8 +17,7 @@ class SharedCalls(RestoreCalls):
 
     @reading
     def read_shared_storage(self, *, asks_server: bool = True) -> SharedState:
-        source = self._host.shared_source
-        return SharedState(source, self._host.storage_problem) if source else SharedState()
+        return self._describe_storage()
 
     @reading
     def offer_shared_proof(self, source: Source, proof: str) -> None:

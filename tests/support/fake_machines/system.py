@@ -142,8 +142,6 @@ class System:
         """Returns the result of a condition that a role tests. An unknown one is an error."""
         if command.startswith("grep -q"):
             return _search(command, self.files)
-        if "! systemctl is-active containerd" in command:
-            return self.code is not None and not any("containerd" in name for name in self.running)
         assert command.startswith(("ip route", "systemd-analyze calendar")), f"unknown condition: {command}"
         return True
 
@@ -152,7 +150,7 @@ class System:
             case "Files":
                 return {path: self._describe_file(path) for path in items if path in self.files}
             case "Certificates":
-                return {path: "" if path in self.expired else self.files[path] for path in items}
+                return {path: "" if path in self.expired else self.files.get(path, "") for path in items}
             case "Texts":
                 return {path: self.files.get(path, "") for path in items}
             case "Units":
@@ -169,6 +167,10 @@ class System:
                 return [module for module in items if module not in self.modules]
             case "KernelModules":
                 return {module: {} for module in self.modules}
+            case "ContainerdIsStopped":
+                return self.code is not None and not any("containerd" in unit for unit in self.running)
+            case "PassedChecks":
+                return []  # the health depends on the other machines, so the executor adds it
             case "ContainerdImages" | "DockerImages":
                 return dict(self.images)
         raise AssertionError(f"the fake machine does not know the fact {name}")

@@ -1,4 +1,4 @@
-"""Interprets the packets of `machine_tool.pod_test`, in which a pod on each node sends datagrams to all others.
+"""Interprets the packets of `machine_tool.pod_test`, in which a pod on each node sends datagrams to a few others.
 
 Each pod also connects to itself through a Service. These packets pass its node's firewall, but stay on the node:
 
@@ -12,7 +12,6 @@ The failed pairs of nodes that have a machine in common become one finding about
 """
 
 from collections.abc import Collection, Iterator, Mapping
-from itertools import permutations
 from typing import Any
 
 from k8sfromscratch.provisioning.check.decisions.machines import OPEN_PORT
@@ -31,7 +30,13 @@ def judge_network(pods: Pods, traffic: str, suspects: Collection[str], *, has_fl
     findings: list[Finding] = []
     if not has_flannel:
         pods, findings = _excuse_hairpins(pods)
-    arrived = {(source, target): pods[target]["received"].get(source, ()) for source, target in permutations(pods, 2)}
+    arrived = {
+        (source, target): pods[target]["received"][source]
+        for source in pods
+        for target in pods
+        if source in pods[target]["received"]
+    }
+    tested = len(arrived)
     closed = [
         name
         for name, pod in pods.items()
@@ -43,7 +48,7 @@ def judge_network(pods: Pods, traffic: str, suspects: Collection[str], *, has_fl
             Finding("pod network", name, f"{name} does not forward the packets of pods", remedy, service=FLANNEL)
         )
     arrived = {pair: sizes for pair, sizes in arrived.items() if not {*pair} & {*closed}}
-    of_pairs = list(_judge_pairs(pods, arrived, traffic, suspects))
+    of_pairs = list(_judge_pairs(pods, arrived, tested, traffic, suspects))
     findings += of_pairs
     # A machine that loses large packets also loses those from the API to its kube-proxy.
     narrow = {finding.machine for finding in of_pairs if finding.remedy == LOWER_MTU}
@@ -88,21 +93,21 @@ def _judge_node(name: str, pod: Mapping[str, Any], *, has_flannel: bool, has_ove
 
 
 def _judge_pairs(
-    pods: Pods, arrived: Mapping[Pair, Collection[str]], traffic: str, suspects: Collection[str]
+    pods: Pods, arrived: Mapping[Pair, Collection[str]], tested: int, traffic: str, suspects: Collection[str]
 ) -> Iterator[Finding]:
     blocked = [pair for pair, sizes in arrived.items() if not sizes]
-    for name, route, _ in _group(blocked, pods, suspects):
+    for name, route, _ in _group(blocked, tested, pods, suspects):
         yield _build_finding(name, f"{traffic} {route} is blocked", OPEN_PORT)
     narrow = [pair for pair, sizes in arrived.items() if sizes and "full" not in sizes]
-    for name, route, (source, _) in _group(narrow, pods, suspects):
+    for name, route, (source, _) in _group(narrow, tested, pods, suspects):
         cause = f"packets of full size ({pods[source]['mtu']} bytes) {route} are lost"
         yield _build_finding(name, cause, LOWER_MTU)
     refused = [
         (source, target)
         for (source, target), sizes in arrived.items()
-        if sizes and arrived[target, source] and pods[source].get(f"to {target}")
+        if sizes and arrived.get((target, source)) and pods[source].get(f"to {target}")
     ]
-    for name, route, (source, target) in _group(refused, pods, suspects):
+    for name, route, (source, target) in _group(refused, tested, pods, suspects):
         cause = f"TCP of the pods {route} is blocked ({pods[source][f'to {target}']})"
         yield _build_finding(name, cause, "let the firewalls of these machines forward it")
 
@@ -111,9 +116,11 @@ def _build_finding(name: str, cause: str, remedy: str) -> Finding:
     return Finding("pod network", name, f"{name}: {cause}" if name else cause, remedy, service=FLANNEL)
 
 
-def _group(pairs: list[Pair], nodes: Collection[str], suspects: Collection[str]) -> Iterator[tuple[str, str, Pair]]:
+def _group(
+    pairs: list[Pair], tested: int, nodes: Collection[str], suspects: Collection[str]
+) -> Iterator[tuple[str, str, Pair]]:
     """Yields the machine that most pairs have in common, their route as text, and one of them. Then does so for the rest."""
-    if len(nodes) > 2 and len(pairs) == len(nodes) * (len(nodes) - 1):
+    if len(nodes) > 2 and pairs and len(pairs) == tested:
         yield "", "between all machines", pairs[0]
         return
 

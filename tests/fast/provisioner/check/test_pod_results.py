@@ -1,10 +1,12 @@
 """The results of the test with pods become one finding for each cause, about the right machine."""
 
+from collections.abc import Callable
 from typing import Any
 
 import pytest
 
 from k8sfromscratch.api.pods.problems import NO_SCHEDULER
+from k8sfromscratch.machine_tool.pod_test import NEIGHBORS, select_peers
 from k8sfromscratch.provisioning.check.decisions.clues import add_clues
 from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test, list_unjudged_topics
 from k8sfromscratch.provisioning.check.decisions.resources import judge_requirements
@@ -160,3 +162,29 @@ def test_only_its_own_clues_explain_the_failure_of_a_machine() -> None:
     (finding,) = add_clues([failure], machines, clues)
     assert "rule-a" in finding.cause and "error-a" in finding.cause and "-b" not in finding.cause
     assert "firewall of a" in finding.remedy
+
+
+FLEET = [f"n{number:02}" for number in range(30)]
+
+
+@pytest.mark.parametrize("count", [1, 2, 7, 8, 30])
+def test_a_node_calls_only_its_neighbors_and_they_call_it(count: int) -> None:
+    peers = {name: select_peers(name, FLEET[:count]) for name in FLEET[:count]}
+    assert {len(others) for others in peers.values()} == {min(count - 1, 2 * NEIGHBORS)}
+    assert all(name in peers[other] and name != other for name, others in peers.items() for other in others)
+
+
+@pytest.mark.parametrize(
+    ("is_lost", "causes"),
+    [
+        (lambda source, target: False, []),
+        (lambda source, target: True, ["UDP 8472 between all machines is blocked"]),
+        (lambda source, target: target == "n00", ["n00: UDP 8472 from n01, n02, n03, n27, n28, n29 to n00 is blocked"]),
+    ],
+)
+def test_in_a_fleet_only_the_tested_pairs_count(is_lost: Callable[[str, str], bool], causes: list[str]) -> None:
+    pods = {
+        name: {"received": {other: [] if is_lost(other, name) else BOTH for other in select_peers(name, FLEET)}}
+        for name in FLEET
+    }
+    assert list_causes(pods) == causes

@@ -19,6 +19,7 @@ CALLS: dict[str, Callable[[Remote], object]] = {
     "lock": lambda remote: remote.lock(""),
     "facts": lambda remote: remote.read_facts([]),
     "installation": lambda remote: (found := remote.read_installation().release.current) and found.minor,
+    "survey": lambda remote: remote.survey("", [], asks_server=False),
     "ports": lambda remote: remote.probe_ports(["192.0.2.1"], [1], 1),
     "diagnostics": Remote.read_diagnostics,
     "health": lambda remote: remote.test_health([Check("a", "b")])[0],

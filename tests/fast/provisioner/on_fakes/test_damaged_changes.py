@@ -42,15 +42,18 @@ def test_machines_join_and_leave_while_the_first_master_is_off(three: Site) -> N
     assert three.notes == ""
 
 
-def test_a_machine_that_hangs_adds_at_most_15_s(site: Site) -> None:
-    def measure_s(**damage: bool) -> float:
-        site.load(start)
-        vars(site["worker-1"]).update(damage)
-        site.apply(skip_unreachable=True)
-        return site.elapsed_s
+@pytest.mark.parametrize(("name", "limit_s"), [("master-3", 15), ("worker-1", 45)])
+def test_a_machine_that_hangs_after_the_login_adds_little_time(three: Site, name: str, limit_s: int) -> None:
+    """A worker's first command also reads it, so it has a longer limit."""
 
-    start = site.save()
-    assert measure_s(hangs=True) <= measure_s(is_on=False) + 15
+    def measure_s(**damage: bool) -> float:
+        three.load(start)
+        vars(three[name]).update(damage)
+        three.apply(skip_unreachable=True)
+        return three.elapsed_s
+
+    start = three.save()
+    assert measure_s(hangs=True) <= measure_s(is_on=False) + limit_s
 
 
 def test_masters_that_die_during_a_run_end_its_wait(three: Site) -> None:

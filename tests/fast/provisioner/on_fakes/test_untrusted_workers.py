@@ -14,7 +14,7 @@ from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
-from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.remote import Remote, Survey
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.machine_list import format_machine_list, read_machine_list
 from k8sfromscratch.provisioning.model.decisions.restored_volumes import read_moved_volumes
@@ -44,18 +44,27 @@ def answer(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
     """Returns a function that replaces fields of the state that one machine reports."""
     read = FakeRemote.read_installation
     read_master = FakeRemote.read_master_installation
+    survey = FakeRemote.survey
     own_fields = {field.name for field in dataclasses.fields(Installation)}
 
     def change(name: str, **fields: object) -> None:
-        def read_changed(remote: FakeRemote, **options: bool) -> Installation:
+        def falsify(remote: FakeRemote, found: Installation) -> Installation:
             own = {field: value for field, value in fields.items() if field in own_fields and remote._name == name}
-            return replace(read(remote, **options), **own)
+            return replace(found, **own)
+
+        def read_changed(remote: FakeRemote, **options: bool) -> Installation:
+            return falsify(remote, read(remote, **options))
+
+        def survey_changed(remote: FakeRemote, holder: str, modules: list[str], **options: bool) -> Survey:
+            found = survey(remote, holder, modules, **options)
+            return replace(found, installation=falsify(remote, found.installation))
 
         def read_changed_master(remote: FakeRemote, **options: bool) -> Installation:
             found = read_master(remote, **options)
             return replace(found, **fields) if remote._name == name else found
 
         monkeypatch.setattr(FakeRemote, "read_installation", read_changed)
+        monkeypatch.setattr(FakeRemote, "survey", survey_changed)
         monkeypatch.setattr(FakeRemote, "read_master_installation", read_changed_master)
 
     return change

@@ -29,3 +29,26 @@ def test_all_roles_of_an_unchanged_machine_need_one_round_trip(tmp_path: Path) -
     run_cluster(hosts)
     run_cluster(hosts)
     assert [host.round_trips for host in hosts] == [1, 1]
+    run_cluster(hosts, is_dry=True)
+    assert [host.round_trips for host in hosts] == [1, 1]
+
+
+def test_an_item_that_no_operation_has_declared_is_read_by_itself(tmp_path: Path) -> None:
+    """Otherwise its absence from the answer would mean that the file is missing."""
+
+    def deploy() -> None:
+        for name in "ab":
+            files(name, [File(f"/{name}", name)])
+
+    hosts = build_hosts(cluster_data(tmp_path), workers=0)
+    run_deploy(deploy, hosts)
+    assert not run_deploy(deploy, hosts, is_dry=True).report.changes["master-1"]
+    assert hosts[0].round_trips == 2
+
+
+def test_a_plan_runs_each_hook_once(tmp_path: Path) -> None:
+    calls = tmp_path / "calls"
+    (tmp_path / "hook.py").write_text(f"with open({str(calls)!r}, 'a') as file:\n    file.write('x')\n")
+    hooks = [{"before": "node", "deploy": str(tmp_path / "hook.py")}]
+    run_cluster(build_hosts(cluster_data(tmp_path, hooks=hooks), workers=0), is_dry=True)
+    assert calls.read_text() == "x"
