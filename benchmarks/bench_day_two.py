@@ -1,8 +1,12 @@
 """Compares the times of an upgrade and of a restore with that of creating the cluster: three masters and two workers.
 
     python benchmarks/bench_day_two.py [--runs 3] [--libvirt]
+    python benchmarks/bench_day_two.py --fleet 3 10 30 [--earlier CHECKOUT] [--no-rollouts] [--runs 3]
 
 With `--libvirt`, it compares the restore of a snapshot instead, until DNS answers on one master and one worker.
+
+With `--fleet`, it measures runs without changes and rollouts on these numbers of machines instead (`fleet.changes`). Each
+machine needs 400 MB of memory. The peer is an earlier checkout, in which `make venv` has run.
 
 Needs root. The lab has its own name and directory, and is removed at the end. The new version is a copy of the package
 with another version number. Building its files is not counted, and neither is that for the first version. Exits with 1
@@ -18,6 +22,9 @@ import sys
 import tempfile
 import time
 from pathlib import Path
+
+from fleet import changes
+from reporting.table import report
 
 import k8sfromscratch
 from k8sfromscratch.provisioning.paths import CACHE_DIR
@@ -73,10 +80,20 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--libvirt", action="store_true")
+    parser.add_argument("--fleet", type=int, nargs="+", metavar="MACHINES")
+    parser.add_argument("--earlier", type=lambda path: Path(path).resolve(), metavar="CHECKOUT")
+    parser.add_argument("--no-rollouts", action="store_true")
     arguments = parser.parse_args()
+    if min(arguments.fleet or [3]) < 3:
+        parser.error("--fleet: a fleet needs a master, an old worker and a new one")
     if os.geteuid() != 0:
         print("bench_day_two: needs root, for its machines", file=sys.stderr)
         return 2
+    if arguments.fleet:
+        rows = changes.compare(
+            arguments.fleet, arguments.earlier, arguments.runs, with_rollouts=not arguments.no_rollouts
+        )
+        return int(not report(rows, peer="earlier"))
     runs = []
     for _ in range(arguments.runs):
         with tempfile.TemporaryDirectory(prefix="kfs-bench-", dir="/var/tmp") as directory:

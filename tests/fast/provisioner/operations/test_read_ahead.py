@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+from pyinfra import local
 from pyinfra.operations import server
 
 from k8sfromscratch.provisioning.files import File
@@ -46,9 +48,10 @@ def test_an_item_that_no_operation_has_declared_is_read_by_itself(tmp_path: Path
     assert hosts[0].round_trips == 2
 
 
-def test_a_plan_runs_each_hook_once(tmp_path: Path) -> None:
-    calls = tmp_path / "calls"
-    (tmp_path / "hook.py").write_text(f"with open({str(calls)!r}, 'a') as file:\n    file.write('x')\n")
-    hooks = [{"before": "node", "deploy": str(tmp_path / "hook.py")}]
-    run_cluster(build_hosts(cluster_data(tmp_path, hooks=hooks), workers=0), is_dry=True)
-    assert calls.read_text() == "x"
+def test_a_plan_runs_each_hook_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    included: list[str] = []
+    monkeypatch.setattr(local, "include", included.append)
+    (hook := tmp_path / "hook.py").touch()
+    data = cluster_data(tmp_path, hooks=[{"before": "node", "deploy": str(hook)}])
+    run_cluster(build_hosts(data, workers=0), is_dry=True)
+    assert included == [str(hook)]
