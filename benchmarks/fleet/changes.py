@@ -6,7 +6,6 @@ A worker's SSH server counts its own sessions. A fleet has 100 Deployments of tw
 counts as interrupted if one of the readings, once a second, finds it without a ready pod.
 """
 
-import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -16,7 +15,7 @@ from typing import Any
 from measuring import REPOSITORY, Figures, medians_of
 from reporting.table import Row, drop_goals, fill
 
-from fleet.machines import TIMEOUT_FACTOR, Cluster, Cost, boot
+from fleet.machines import TIMEOUT_FACTOR, Cluster, Cost, boot, repeating
 from k8sfromscratch.machine_tool.api import Api
 from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.waiting import wait_until
@@ -74,20 +73,13 @@ def _noting_interruptions(api: Api) -> Iterator[set[str]]:
     if not wait_until(lambda: {*_count_ready(api).values()} == {2}, READY_S, POLL_S):
         raise SystemExit(f"the Deployments are not ready after {READY_S} s")
     interrupted = set[str]()
-    has_ended = threading.Event()
 
-    def watch() -> None:
-        while not has_ended.wait(POLL_S):
-            with suppress(OSError, ToolError):  # the master reboots too
-                interrupted.update(name for name, ready in _count_ready(api).items() if not ready)
+    def read() -> None:
+        with suppress(OSError, ToolError):  # the master reboots too
+            interrupted.update(name for name, ready in _count_ready(api).items() if not ready)
 
-    thread = threading.Thread(target=watch)
-    thread.start()
-    try:
+    with repeating(read, POLL_S):
         yield interrupted
-    finally:
-        has_ended.set()
-        thread.join()
 
 
 def _measure_unchanged(cluster: Cluster) -> Figures:
@@ -102,7 +94,7 @@ def _measure_rollouts(cluster: Cluster, api: Api, number: int) -> Figures:
     figures: Figures = {}
     cluster.write_file(cluster.machines.workers, kubelet_flags=f"--max-pods={111 + number}", **SETTINGS)
     for name, words in (("restart", ["apply"]), ("reboot", ["reboot", "--yes"])):
-        with _noting_interruptions(api) as interrupted:
+        with _noting_interruptions(api) as interrupted, repeating(cluster.machines.start_stopped, POLL_S):
             figures[f"{name}_s"] = cluster.run(*words).took_s
         figures[f"{name}_interrupted"] = len(interrupted)
     return figures

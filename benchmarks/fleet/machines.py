@@ -4,8 +4,10 @@ import os
 import subprocess
 import sys
 import tempfile
+import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from ipaddress import IPv4Network
@@ -14,11 +16,33 @@ from pathlib import Path
 import yaml
 from measuring import REPOSITORY, children_cpu_s
 
+from k8sfromscratch.provisioning.providers import loader
+from k8sfromscratch.provisioning.providers.spec import parse_spec
+from k8sfromscratch.provisioning.providers.table import provider_for
+
 NAME = os.environ.get("LAB_NAME", "kfsfleet")
 CIDR = IPv4Network(os.environ.get("LAB_MACHINE_CIDR", "10.86.4.0/24"))
 MASTER = "master-1"
 TIMEOUT_FACTOR = 4
 """All machines share the processors of this host."""
+
+
+@contextmanager
+def repeating(work: Callable[[], object], every_s: float) -> Iterator[None]:
+    """Repeats the work in a thread during the block, and then raises its error."""
+    has_ended = threading.Event()
+
+    def repeat() -> None:
+        while not has_ended.wait(every_s):
+            work()
+
+    with ThreadPoolExecutor(1) as pool:
+        result = pool.submit(repeat)
+        try:
+            yield
+        finally:
+            has_ended.set()
+        result.result()
 
 
 @dataclass(frozen=True)
@@ -70,6 +94,15 @@ class Machines:
         """Runs a shell command as root, and returns its output."""
         login = ["-i", str(self.key), f"-oUserKnownHostsFile={self.known_hosts}", f"root@{self.find_address(name)}"]
         return subprocess.check_output(["ssh", "-q", *login, command], input=stdin).decode()
+
+    def start_stopped(self) -> None:
+        """An nspawn machine ends when it reboots, and the provider `ssh` cannot start it."""
+        variables = {"KFS_STATE_DIR": str(self.directory / "state"), "KFS_LAB_DIR": str(self.directory / "lab")}
+        file = loader.load_file(self.directory / "cluster.yaml", variables)
+        provider = provider_for(parse_spec(file), loader.find_state_directory(file, variables))
+        stopped = [provider.spec.machine(name) for name, is_running in provider.names().items() if not is_running]
+        with ThreadPoolExecutor(len(stopped) or 1) as pool:
+            list(pool.map(provider.start, stopped))
 
 
 @contextmanager
