@@ -14,9 +14,10 @@ import os
 import pwd
 import shutil
 import tempfile
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +25,7 @@ import gevent
 from gevent import subprocess
 
 from k8sfromscratch.machine_tool.waiting import FOREVER, repeat
+from k8sfromscratch.provisioning.connections.child import Child
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.shell import attempt
 
@@ -51,6 +53,8 @@ SYSTEM_CONFIGURATION = "/etc/ssh/ssh_config"
 SOCKET_DIRECTORY_CHARS_MAX = 60
 """The path of a socket has at most 104 characters on macOS, and ssh adds a suffix."""
 POLL_S = 0.02
+CONFIGURATION_S = 120
+"""`Match exec` can run any program."""
 SSH_FAILED = 255
 
 _READ_SCRIPT = 'read -r size && eval "$(head -c "$size")"'
@@ -104,6 +108,19 @@ def select_options(
     return {name: str(value) for name, value in options.items() if value}
 
 
+def _run_in_any_thread(words: Sequence[str]) -> Completed:
+    done = attempt(words, stdin="", timeout_s=CONFIGURATION_S)
+    return Completed(done.returncode, done.stdout.encode(), done.stderr.encode())
+
+
+def run_in_greenlet(words: Sequence[str]) -> Completed:
+    """The `run` of `build_command` for pyinfra's process."""
+    try:
+        return exchange(Child(words), (), CONFIGURATION_S)
+    except TimeoutError:
+        raise SshError(f"ssh has not read its configuration within {CONFIGURATION_S} s") from None
+
+
 def build_command(
     destination: str,
     options: Mapping[str, str],
@@ -111,6 +128,7 @@ def build_command(
     *,
     is_interactive: bool = False,
     timeout_factor: float = 1,
+    run: Callable[[Sequence[str]], Completed] = _run_in_any_thread,
 ) -> list[str]:
     """Returns the words of `ssh` without the destination. `options` have names in lower case, and override the user's
     configuration. `configuration` is a file that replaces it. Raises SshError if ssh rejects one of them.
@@ -129,10 +147,10 @@ def build_command(
         combined.writelines(f"{name} {value}\n" for name, value in ours.items())
         combined.flush()
         words = ["ssh", "-G", "-F", combined.name, *_format(options), "--", destination]
-        done = attempt(words, stdin="")
-    if done.returncode != 0:
-        raise SshError(_summarize(done.stderr))
-    effective = dict(line.partition(" ")[::2] for line in done.stdout.splitlines())
+        done = run(words)
+    if done.code != 0:
+        raise SshError(_summarize(done.stderr.decode(errors="replace")))
+    effective = dict(line.partition(" ")[::2] for line in done.stdout.decode(errors="replace").splitlines())
     defaults = {name: value for name, value in ours.items() if effective.get(name) == value}
     fixed = FIXED | {name: value for name, value in FIXED_IF_KNOWN.items() if name in effective}
     chosen = {**defaults, **options, **({} if is_interactive else fixed)}
@@ -154,9 +172,9 @@ class Connection:
         """`command` is the result of `build_command`."""
         self._destination = destination
         self._command = command
-        self._master: Any = None
+        self._master: Child | None = None
         self._socket = ""
-        self._waiting: Any = None
+        self._waiting: Child | None = None
         """The client of `log_in`, until `run` uses it."""
 
     def open(self) -> None:
@@ -167,11 +185,11 @@ class Connection:
         words = ["sh", "-c", _KEEP_OPEN, directory, *self._list_words("yes", "-N")]
         # A file, because a ProxyCommand can keep a pipe open after ssh has ended.
         with tempfile.TemporaryFile() as log:
-            self._master = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=log)
+            self._master = master = Child(words, log.fileno())
             for _ in repeat(FOREVER, POLL_S):  # ssh has its own time limit
                 if Path(self._socket).exists():
                     return
-                if self._master.poll() is not None:
+                if not master.is_running:
                     self.close()
                     log.seek(0)
                     raise SshError(_summarize(log.read().decode(errors="replace")))
@@ -181,6 +199,7 @@ class Connection:
         if self._master is not None:
             self._master.stdin.close()
             self._master.wait()
+            self._master.close()
             self._master = None
 
     def _end_waiting(self) -> None:
@@ -213,16 +232,15 @@ class Connection:
             if self._waiting is not client:
                 _end(client)
 
-    def _start_client(self) -> Any:
-        if self._master is None or self._master.poll() is not None:
+    def _start_client(self) -> Child:
+        if self._master is None or not self._master.is_running:
             raise ConnectionError(f"the SSH connection to {self._destination} has ended")
         client = self._waiting
-        if client is not None and client.poll() is None:
+        if client is not None and client.is_running:
             self._waiting = None
             return client
         self._end_waiting()  # the server has closed the idle session
-        pipes: dict[str, Any] = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        return subprocess.Popen([*self._list_words("no"), _RUN_SCRIPT], **pipes)
+        return Child([*self._list_words("no"), _RUN_SCRIPT])
 
     def run(self, script: str, stdin: Iterable[bytes] = (), timeout_s: float | None = None) -> Completed:
         """Runs a script with `sh` as the user that has logged in. The output includes that of the login shell.
@@ -230,15 +248,7 @@ class Connection:
         Raises TimeoutError, or ConnectionError if the connection has ended. It is not opened again, because a
         deployment's lock on the machine has ended with it.
         """
-        client = self._start_client()
-        sending = gevent.spawn(_send, client.stdin, [_frame(script)], stdin)
-        reading = [gevent.spawn(stream.read) for stream in (client.stdout, client.stderr)]
-        try:
-            with gevent.Timeout(timeout_s or None, TimeoutError()):
-                gevent.joinall([sending, *reading], raise_error=True)
-                return Completed(client.wait(), reading[0].value, reading[1].value)
-        finally:
-            _end(client, [sending, *reading])
+        return exchange(self._start_client(), chain([_frame(script)], stdin), timeout_s)
 
     def relay(self, port: int, client: Any) -> None:
         """Connects a socket to a port on the machine's 127.0.0.1, until one side ends the connection."""
@@ -255,22 +265,28 @@ def _frame(script: str) -> bytes:
     return b"%d\n%s" % (len(text), text)
 
 
-def _end(client: Any, greenlets: Sequence[gevent.Greenlet] = ()) -> None:
-    if client.poll() is None:
-        client.kill()
-        client.wait()
+def exchange(child: Child, stdin: Iterable[bytes], timeout_s: float | None) -> Completed:
+    """Sends the input, and reads until the program ends. Raises TimeoutError."""
+    sending = gevent.spawn(_send, child.stdin, stdin)
+    reading = [gevent.spawn(stream.read) for stream in (child.stdout, child.stderr)]
+    try:
+        with gevent.Timeout(timeout_s or None, TimeoutError()):
+            gevent.joinall([sending, *reading], raise_error=True)
+            return Completed(child.wait(), reading[0].value, reading[1].value)
+    finally:
+        _end(child, [sending, *reading])
+
+
+def _end(child: Child, greenlets: Sequence[gevent.Greenlet] = ()) -> None:
+    child.kill()
     gevent.killall(greenlets)
-    with suppress(BrokenPipeError):
-        client.stdin.close()
-    client.stdout.close()
-    client.stderr.close()
+    child.close()
 
 
-def _send(stream: Any, *sources: Iterable[bytes]) -> None:
+def _send(stream: Any, chunks: Iterable[bytes]) -> None:
     try:
         with stream:
-            for source in sources:
-                for chunk in source:
-                    stream.write(chunk)
+            for chunk in chunks:
+                stream.write(chunk)
     except BrokenPipeError:
         pass  # The command does not read all its input. Its exit code states whether this is an error.

@@ -29,6 +29,7 @@ from k8sfromscratch.provisioning.connections.openssh import (
     Connection,
     SshError,
     build_command,
+    run_in_greenlet,
     select_options,
 )
 
@@ -120,7 +121,9 @@ class OwnConnector(BaseConnector):
             configuration = self.host.data.get("ssh_config_file") or ""
             timeout_factor = self.host.data.get("timeout_factor")
             factor = timeout_factor if isinstance(timeout_factor, int | float) else 1  # the data are checked later
-            command = build_command(destination, self._list_options(), configuration, timeout_factor=factor)
+            command = build_command(
+                destination, self._list_options(), configuration, timeout_factor=factor, run=run_in_greenlet
+            )
             self._connection = Connection(destination, command)
             self._sudo_lock = Semaphore()
             self._connection.open()
