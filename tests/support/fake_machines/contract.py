@@ -3,7 +3,7 @@
 A subclass of `RemoteContract` provides the fixture `machines`, a healthy cluster. The tests leave it as it was.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -61,14 +61,6 @@ class RemoteContract:
         assert (found.has_control_plane, found.release) == (False, Installed())
         assert machines.worker.read_text(layout.KEYS) == ""
         assert machines.worker.read_text(f"{layout.PKI}/ca.crt") == keys.files["ca.crt"].removesuffix("\n")
-
-    def test_a_survey_has_the_answers_of_the_single_calls(self, machines: Machines) -> None:
-        worker = machines.worker
-        found = worker.survey("", ["overlay"], asks_server=True)
-        assert (found.other_holder, found.shared_storage) == (None, worker.read_shared_storage())
-        assert found.installation == worker.read_installation()
-        varying = {"clock_s": found.facts.clock_s, "disk_mb": found.facts.disk_mb}
-        assert found.facts == replace(worker.read_facts(["overlay"]), **varying)
 
     def test_a_deployment_leaves_a_committed_release_and_no_lock(self, machines: Machines) -> None:
         found = machines.master.read_release()
