@@ -51,7 +51,7 @@ def test_a_changed_flag_restarts_only_its_service(three: Site) -> None:
 def test_no_member_restarts_while_another_one_is_down(three: Site, damage: dict) -> None:
     vars(three["master-3"]).update(damage)
     with pytest.raises(StepFailed, match=naming(Code.QUORUM_AT_RISK, "master-1", "start master-3")):
-        upgrade(three, without=["master-3"])
+        upgrade(three, without=["master-3", "worker-1"])
     assert three.list_calls("switch") == []
 
 
@@ -62,7 +62,9 @@ def test_other_services_restart_while_a_member_is_down(three: Site) -> None:
 
 
 def test_a_member_that_is_starting_is_awaited(three: Site) -> None:
-    upgrade(three, after={"worker-1 role base": lambda: three["master-3"].start(ETCD)}, without=["master-3"])
+    upgrade(
+        three, after={"master-2 role base": lambda: three["master-3"].start(ETCD)}, without=["master-3", "worker-1"]
+    )
     assert three["master-1"].code == NEXT_RELEASE
 
 
