@@ -29,33 +29,38 @@ exportfs -ra
 DRIVER_FILES = ("rbac-csi-nfs", "csi-nfs-driverinfo", "csi-nfs-controller", "csi-nfs-node", "crd-csi-snapshot")
 
 
-@pytest.fixture(scope="module")
-def cluster(built_box: Box, needs: Callable[..., None], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """The master is also the server. The workers have no package for NFS."""
+@pytest.fixture
+def create_lab(built_box: Box, needs: Callable[..., None], tmp_path: Path) -> Iterator[Callable[..., Cluster]]:
+    """The master is also the server."""
     needs("libvirtd", "virsh", root=True)
-    with libvirtd.running(tmp_path_factory.mktemp("libvirt")), ExitStack() as cleanup:
-        lab = Clusters(cleanup).lab(provider="libvirt", workers=2)
+
+    def create(**fields: object) -> Cluster:
+        lab = Clusters(cleanup).lab(provider="libvirt", **fields)
         lab.apply(timeout_s=TIMEOUT_S)
         lab.ssh("master-1", SERVER)
-        assert lab.ssh("worker-1", "command -v mount.nfs", status=None) == ""
-        yield lab
+        return lab
+
+    with libvirtd.running(tmp_path), ExitStack() as cleanup:
+        yield create
 
 
-def share_a_file(cluster: Cluster, name: str, storage_class: str | None) -> None:
+def share_a_file(cluster: Cluster, name: str, storage_class: str | None, *nodes: str) -> None:
     create_claim(cluster, name, storage_class=storage_class)
-    for number in "12":
-        create_user(cluster, name + number, name, f"worker-{number}")
+    for number, node in enumerate(nodes, 1):
+        create_user(cluster, f"{name}{number}", name, node)
     run_in(cluster, f"{name}1", "echo one >/data/file", TIMEOUT_S)
     assert run_in(cluster, f"{name}2", "cat /data/file", TIMEOUT_S) == "one"
 
 
-def test_two_nodes_share_files_through_restarts(cluster: Cluster) -> None:
+def test_two_nodes_share_files_through_restarts(create_lab: Callable[..., Cluster]) -> None:
+    cluster = create_lab(workers=2)
+    assert cluster.ssh("worker-1", "command -v mount.nfs", status=None) == ""
     address = cluster.access("master-1").address
     cluster.write(shared_storage=f"{address}:/srv/squashed")
     assert "no_root_squash" in cluster.kfs("apply", status=1, timeout_s=TIMEOUT_S).stderr
     cluster.write(shared_storage=f"{address}:/srv/nfs")
     cluster.apply(timeout_s=TIMEOUT_S)
-    share_a_file(cluster, "web", None)
+    share_a_file(cluster, "web", None, "worker-1", "worker-2")
     cluster.ssh("master-1", "systemctl restart nfs-server")
     run_in(cluster, "web2", "echo two >>/data/file", TIMEOUT_S)
     cluster.kfs("stop", "worker-1")
@@ -64,7 +69,9 @@ def test_two_nodes_share_files_through_restarts(cluster: Cluster) -> None:
 
 
 @pytest.mark.skipif("KFS_CSI_DRIVER_NFS" not in os.environ, reason="needs the programs of csi-driver-nfs")
-def test_the_published_driver_runs_unchanged(cluster: Cluster) -> None:
+def test_the_published_driver_runs_unchanged(create_lab: Callable[..., Cluster]) -> None:
+    """One machine, because two cores cannot emulate three that run the driver's eight containers."""
+    cluster = create_lab(control_plane="compact", backups=False)
     folder = Path(os.environ["KFS_CSI_DRIVER_NFS"]).absolute()
     for archive in (folder / "images").iterdir():
         load = [*cluster.program, "image", "load", f"--name={cluster.name}", str(archive)]
@@ -80,4 +87,4 @@ def test_the_published_driver_runs_unchanged(cluster: Cluster) -> None:
     own.write_text(yaml.safe_dump(storage_class))
     cluster.write(manifests=[*(str(folder / "deploy" / f"{name}.yaml") for name in DRIVER_FILES), str(own)])
     cluster.apply(timeout_s=TIMEOUT_S)
-    share_a_file(cluster, "driver", "nfs-csi")
+    share_a_file(cluster, "driver", "nfs-csi", "master-1", "master-1")
