@@ -53,6 +53,8 @@ def install(machines: Machines, servers: Sequence[str], clients: Sequence[str]) 
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda name: machines.ssh(name, f"set -e; {script}", stdin=stdin), names))
 
+    if machines.ssh(clients[0], "ls /etc/systemd/system/cephfs.service", status=None):
+        return  # KFS_KEEP_CLUSTERS has kept them
     fsid = uuid.uuid4()
     addresses = {name: f"[v2:{machines.addresses[name]}:3300]" for name in servers}
     run_on(servers, f"{INSTALL} ceph-mon ceph-osd ceph-mds")

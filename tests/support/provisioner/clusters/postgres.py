@@ -11,17 +11,17 @@ from tests.support.provisioner.clusters.fixtures import Cluster
 
 RECIPE = Recipe(
     reference="localhost/postgres:test",
-    packages=["postgresql-15", "busybox-static", "dash"],
+    packages=["postgresql-17", "busybox-static", "dash"],
     drop=[
         "usr/lib/*/libLLVM*",
         "usr/lib/*/libz3*",
         "usr/lib/*/perl*",
-        "usr/lib/postgresql/15/lib/bitcode",
+        "usr/lib/postgresql/17/lib/bitcode",
         "usr/share/[dilm]*",
     ],
     directories=["tmp"],
     files={"etc/passwd": "postgres:x:999:999::/tmp:/bin/sh\n"},
-    env={"PATH": "/usr/lib/postgresql/15/bin:/usr/bin:/bin", "PGDATA": "/data/pg", "PGHOST": "/tmp"},
+    env={"PATH": "/usr/lib/postgresql/17/bin:/usr/bin:/bin", "PGDATA": "/data/pg", "PGHOST": "/tmp"},
 )
 
 
