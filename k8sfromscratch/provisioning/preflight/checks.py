@@ -18,7 +18,12 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.findings import advise_on_lost, describe_lost_quorum
 from k8sfromscratch.provisioning.model.decisions.membership import list_unread_masters
-from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, check_downgrade, check_version
+from k8sfromscratch.provisioning.model.decisions.rollout import (
+    APISERVER,
+    check_downgrade,
+    check_masters_first,
+    check_version,
+)
 from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster, refuse
 from k8sfromscratch.provisioning.preflight.requirements import (
     UPGRADE_MB,
@@ -34,7 +39,7 @@ CONNECT_S = 8
 
 @once
 def _check_all(deployment: Deployment) -> None:
-    hold_lock(deployment)
+    hold_lock(deployment, with_survey=True)
     refuse(_check_pin(deployment))
     cluster = observe_cluster(deployment)
     problems = deployment.report.problems
@@ -65,7 +70,7 @@ def _check_all(deployment: Deployment) -> None:
     if not deployment.is_before_restore:
         results = [_check_version(machine) for machine in deployment.active if not machine.problems]
         refuse([problem for problem in results if problem])
-    refuse(_check_downgrade(deployment))
+    refuse(_check_downgrade(deployment) or _check_masters_first(deployment))
 
 
 def _explain_outage(cluster: ObservedCluster, down: Sequence[Machine]) -> list[str]:
@@ -116,6 +121,14 @@ def _check_downgrade(deployment: Deployment) -> list[str]:
     return []
 
 
+def _check_masters_first(deployment: Deployment) -> list[str]:
+    releases = {master.name: master.installation.release for master in deployment.masters if not master.is_active}
+    skipped = {name: found.current for name, found in releases.items() if found.current and found.is_in_use}
+    worker = next((machine for machine in deployment.active if not machine.is_master and not machine.problems), None)
+    problem = check_masters_first(worker.name, worker.wanted_release, skipped) if worker and skipped else None
+    return [problem] if problem else []
+
+
 def build_requirements(machine: Machine, *, has_fixed_ranges: bool) -> Requirements:
     settings = machine.settings
     ranges = {"pod_cidr": settings.pod_ranges, "service_cidr": settings.service_ranges}
@@ -144,11 +157,11 @@ def _check_machine(machine: Machine) -> list[str]:
     clock = machine.deployment.clock
     before_s = clock.now().timestamp()
     facts = machine.facts
-    after_s = clock.now().timestamp()
+    asked_s = machine.surveyed_s if machine.survey else (before_s, clock.now().timestamp())
     wanted = build_requirements(machine, has_fixed_ranges=_has_fixed_ranges(machine.deployment))
     for warning in list_warnings(facts, wanted):
         machine.deployment.report.notify(f"{machine.name}: {warning}")
-    problems = find_unmet_requirements(facts, wanted, (before_s, after_s))
+    problems = find_unmet_requirements(facts, wanted, asked_s)
     # The role `base` opens firewalld.
     return problems if problems or facts.deployed or FIREWALLD in facts.active_units else _check_firewall(machine)
 
