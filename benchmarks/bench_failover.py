@@ -1,6 +1,7 @@
 """Measures what the failure of one machine costs, in a lab with three masters, two workers and default settings.
 
     python benchmarks/bench_failover.py [--only worker,leader] [--faults cut] [--runs 3] [--upstream [FOLDER]]
+    python benchmarks/bench_failover.py --shared-volume TRIALS
 
     worker    the last failed call to a Service, the Ingress or DNS, and the time until a Deployment has all replicas
     leader    the last failed write through the Service `kubernetes`, after etcd's leader has failed
@@ -13,7 +14,8 @@ fails if it needs more than 1 s, and counts by the time at which it began. A los
 the worst of all runs.
 
 With `--upstream`, a second lab repeats the first two parts with the five programs in FOLDER or in PATH, which takes
-half an hour.
+half an hour. With `--shared-volume`, it measures PostgreSQL on Ceph instead (`failover.shared_volume`).
+
 Needs root and an idle host. Exits with 1 if a goal is missed.
 """
 
@@ -26,7 +28,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from failover import trials
+from failover import shared_volume, trials
 from failover.site import FAULTS, Site
 from measuring import Figures
 from reporting.table import Row, fill, report
@@ -91,6 +93,7 @@ def main() -> int:
     parser.add_argument("--only", type=choose_from(PARTS), default=PARTS, metavar="PARTS")
     parser.add_argument("--faults", type=choose_from(FAULTS), default=FAULTS, help=", ".join(FAULTS))
     parser.add_argument("--runs", type=int, default=1)
+    parser.add_argument("--shared-volume", type=int, metavar="TRIALS")
     in_path = shutil.which("kube-apiserver")
     parser.add_argument("--upstream", type=Path, nargs="?", const=in_path and Path(in_path).parent, metavar="FOLDER")
     arguments = parser.parse_args()
@@ -100,6 +103,8 @@ def main() -> int:
     if os.geteuid() != 0:
         print("bench_failover: needs root, for nspawn machines", file=sys.stderr)
         return 2
+    if arguments.shared_volume:
+        return 0 if report(shared_volume.measure(arguments.shared_volume)) else 1
     ours, theirs = measure(arguments.only, arguments), None
     if programs and (parts := [part for part in arguments.only if part in PARTS[:2]]):
         paths = {name: str(program) for name, program in programs.items()}

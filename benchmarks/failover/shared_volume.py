@@ -1,21 +1,17 @@
 """Measures how soon PostgreSQL on a shared volume commits again after its machine has failed, with Ceph and `watch`.
 
-    cd benchmarks && python -m failover.shared_volume [--trials 30]
-
 Six machines: a master, two workers, and three servers of Ceph. The trials take turns with a cut of power, a partition and a
-pause. A lost row, or a write of an earlier pod, ends the benchmark. Needs root, 10 GB of memory and an idle host.
-Exits with 1 if the goal is missed.
+pause. A lost row, or a write of an earlier pod, ends the benchmark. It needs 10 GB of memory.
 """
 
-import argparse
 import shlex
-import sys
+import statistics
 import time
 from contextlib import ExitStack
 from itertools import cycle, islice
 from pathlib import Path
 
-from reporting.table import Row, fill, report
+from reporting.table import Row, fill
 
 from failover import ceph
 from k8sfromscratch.api.conditions import is_condition_true
@@ -35,8 +31,14 @@ NODES = ("master-1", "worker-1", "worker-2")
 SERVERS = ("worker-3", "worker-4", "worker-5")
 FAULTS = ("cut", "partition", "pause")
 ROWS = [
-    Row(fault, f"{fault} of its machine: PostgreSQL commits again", "s", limit=20 if fault == "cut" else None)
+    Row(
+        f"{fault}_{kind}",
+        f"{fault} of its machine: it commits again, {kind}",
+        "s",
+        limit=20 if fault == "cut" else None,
+    )
     for fault in FAULTS
+    for kind in ("median", "worst")
 ]
 AGENT = """#!/bin/sh
 eval "$(cat)"
@@ -124,17 +126,11 @@ def require_data(cluster: Cluster) -> None:
         raise RuntimeError(f"an earlier pod has written again: {writers}")
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--trials", type=int, default=30)
-    trials = parser.parse_args().trials
-    worst: dict[str, float] = {}
+def measure(trials: int) -> list[Row]:
+    times_s: dict[str, list[float]] = {}
     with ExitStack() as cleanup:
         cluster, provider = deploy(Clusters(cleanup))
         for fault in islice(cycle(FAULTS), trials):
-            worst[fault] = max(run_trial(cluster, provider, fault), worst.get(fault, 0))
-    return 0 if report(fill(ROWS, worst, None)) else 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+            times_s.setdefault(fault, []).append(run_trial(cluster, provider, fault))
+    figures = {f"{fault}_median": statistics.median(found) for fault, found in times_s.items()}
+    return fill(ROWS, figures | {f"{fault}_worst": max(found) for fault, found in times_s.items()})

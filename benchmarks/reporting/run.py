@@ -74,7 +74,8 @@ def measure(program: Path, arguments: str, within_s: float) -> list[dict[str, An
 
 def update(root: Path, name: str, *, is_forced: bool = False) -> bool:
     """Returns whether the benchmark has a current result afterwards."""
-    section, program, file = SECTIONS[name], root / f"benchmarks/bench_{name}.py", root / RESULTS / f"{name}.json"
+    section, file = SECTIONS[name], root / RESULTS / f"{name}.json"
+    program = root / f"benchmarks/bench_{section.benchmark or name}.py"
     origin = {
         "commit": find_commit(root),
         "benchmark_sha256": hashlib.sha256(program.read_bytes()).hexdigest(),

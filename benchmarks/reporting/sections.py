@@ -16,6 +16,8 @@ class Section:
     programs: str = ""
     peer: str = "upstream"
     is_long: bool = False
+    benchmark: str = ""
+    """The NAME of its file, if that is not its own."""
 
 
 CONTROL_PLANE = "kube-apiserver kube-controller-manager kube-scheduler"
@@ -75,6 +77,13 @@ SECTIONS = {
         f"{CONTROL_PLANE} kubelet kube-proxy",
         "upstream's five programs",
         is_long=True,
+    ),
+    "shared_volume": Section(
+        "PostgreSQL on a shared volume",
+        "Ceph of three nodes, with `watch`, under pgbench; ten trials of each fault",
+        "--shared-volume=30",
+        is_long=True,
+        benchmark="failover",
     ),
     "backups": Section(
         "Local volumes",

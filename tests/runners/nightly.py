@@ -12,6 +12,7 @@ SLOW_FILES = {
     "day-two": ("tests/vm/test_vm_day_two.py", 30),
     "arm64": ("tests/vm/test_vm_arm64.py", 52),
     "tiny": ("tests/vm/test_vm_tiny.py", 27),
+    "nfs": ("tests/vm/test_vm_nfs.py", 45),
     "shop": ("tests/vm/test_vm_shop.py", 15),
 }
 """The file and the minutes of each group that is too long for every night. `make soak` runs them."""
