@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from k8sfromscratch.provisioning.artifacts.debian import SUITE, open_archive
 from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Tree, make_file, make_link
 
-SPECS = "PersistentVolumes NFS"
-"""Part of the names of the specs that need a kernel with NFS."""
+SPECS = "PersistentVolumes NFS|DynamicProvisioner External"
+"""Matches the specs that need a kernel with NFS. The second cannot export a directory of a container lab's overlay."""
 SCRIPT = "usr/local/bin/serve"
 SERVE = """#!/bin/sh
 # serve -G GROUP PATH

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from k8sfromscratch.provisioning.paths import ROOT
+from tests.runners.conformance import nfs
 from tests.runners.conformance.suite import CONFORMANCE, DONE, Reasons, Result, find_reason
 
 PAGE = ROOT / "docs" / "conformance.md"
@@ -16,7 +17,7 @@ SECTIONS: Reasons = {
     REQUIRED: [re.escape(CONFORMANCE)],
     "Specs for the class `shared`": [r"\[Driver: shared\]"],
     "Specs with upstream's CSI sidecars": ["CSI Mock", "MutableCSINodeAllocatableCount", "Volume metrics"],
-    "Specs with NFS": ["PersistentVolumes NFS", "DynamicProvisioner External"],
+    "Specs with NFS": [nfs.SPECS],
     FURTHER: [""],
 }
 """Regular expressions for the names of each section's specs. A spec belongs to the first section that matches."""

@@ -106,7 +106,7 @@ def main(argv: Sequence[str]) -> int:
     listed, left_out = program.list_specs(), yaml.safe_load(LEFT_OUT.read_text())
     names = [name for name in suite.select_specs(listed, left_out) if re.search(chosen.only, name)]
     lab = Lab(provider, chosen.folder / "kubectl")
-    mounting = [name for name in names if nfs.SPECS in name]
+    mounting = [name for name in names if re.search(nfs.SPECS, name)]
     if mounting and not all(map(lab.has_nfs, lab.workers)):
         print(f"{len(mounting)} specs do not run, because the lab's kernel has no NFS: use a lab of virtual machines")
         names = [name for name in names if name not in mounting]
