@@ -3,3 +3,5 @@
   - health handlers should contain necessary checks
 "The reclaim policy `Recycle` is deprecated, and not supported.":
   - when invoking the Recycle reclaim policy
+"Its driver needs an attachment that it no longer declares. Our controller can delete it before the kubelet has mounted the volume.":
+  - When CSIDriver AttachRequired changes from true to false
