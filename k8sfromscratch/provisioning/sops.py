@@ -114,7 +114,7 @@ def _run(text: str, kind: Format) -> bytes:
         remedy = (
             "provide one of its keys, for example in SOPS_AGE_KEY_FILE" if has_no_key else "change it only with sops"
         )
-        raise ValueError(f"sops cannot decrypt it: {remedy}\n{output.strip()}")
+        raise ValueError(f"sops cannot decrypt it: {remedy}\n{output.partition('goroutine ')[0].strip()}")
     return done.stdout
 
 

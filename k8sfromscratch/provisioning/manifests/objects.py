@@ -95,6 +95,7 @@ def read_source(source: Source) -> list[Object]:
         raise CommandFailed("it has no objects: add one, or remove the entry from `manifests`")
     for manifest in objects:
         _refuse_tokens(manifest)
+        _check_fields(manifest)
     objects = [_convert_string_data(manifest) for manifest in objects]
     return sorted(objects, key=lambda manifest: (*_FIRST, manifest["kind"]).index(manifest["kind"]))
 
@@ -148,6 +149,23 @@ def _read_encrypted(file: Path) -> list[Object]:
 def _cut_quotation(error: CommandFailed) -> str:
     """kubectl repeats parts of an invalid document, in spellings that `decrypted.hide` does not know."""
     return re.sub(r"(?s)(\{|\[\]byte|map\[|`).*", HIDDEN, str(error))
+
+
+def _check_fields(manifest: Object) -> None:
+    """Finds the mistakes in a built-in kind before any change, also for a plan. The message has no value."""
+    from k8sfromscratch.api.schema import decode, wording  # a cluster without manifests needs no schema
+
+    kind = (manifest["apiVersion"], manifest["kind"])
+    if decode.find_definition_name(*kind) is None:
+        return
+    result = decode.find_schema(kind).check(manifest)
+    faults = [f"{wording.format_path(path)} is no field of this kind" for path in result.unknown]
+    faults += [f"{wording.format_path(problem['loc'])} has a wrong type or format" for problem in result.problems]
+    if faults:
+        raise CommandFailed(
+            f"{manifest['kind']}/{manifest['metadata']['name']}: {faults[0]}. Check its spelling, indentation and quotes;"
+            " `kubectl explain` describes the fields"
+        )
 
 
 def _refuse_tokens(manifest: Object) -> None:

@@ -50,7 +50,9 @@ POOL_ADDRESSES = 10
 class MachineSettings(ClusterSettings):
     # Names of network interfaces, 15 characters at most, contain this name.
     name: str = Field(
-        "kfs", pattern=r"^[a-z][a-z0-9]{0,7}$", description="prefix of everything that the lab creates on the host"
+        "kfs",
+        pattern=r"^[a-z][a-z0-9]{0,7}$",
+        description="up to 8 small letters or digits, with which all names of the lab on this host begin",
     )
     provider: ProviderName = Field(
         DEFAULT_PROVIDER,

@@ -236,7 +236,9 @@ def find_machines(cluster: ManagedCluster, names: Sequence[str]) -> tuple[Provid
     existing = provider.list_existing()
     if not existing:
         raise ProvisioningError(
-            f"the cluster {cluster.name} has no machines: `kfs cluster apply` creates them", code=Code.NOT_DEPLOYED
+            f"the cluster {cluster.name} has no machines in {cluster.directory}: `kfs cluster apply` creates them. If the lab"
+            " belongs to another user or home folder, run the command there",
+            code=Code.NOT_DEPLOYED,
         )
     cluster.require_names(names, existing)
     machines = map(provider.find_machine, {*(names or existing)})

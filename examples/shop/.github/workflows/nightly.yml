@@ -26,3 +26,5 @@ jobs:
         with: {name: reports, path: reports}
       - if: always()
         run: kfs cluster destroy -f staging.yaml --yes --if-exists
+        env:
+          SOPS_AGE_KEY: ${{ secrets.SOPS_AGE_KEY }}

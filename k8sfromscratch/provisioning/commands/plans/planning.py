@@ -18,6 +18,7 @@ from k8sfromscratch.provisioning.history.decisions.review import SETTING, USER, 
 from k8sfromscratch.provisioning.history.inputs import Inputs
 from k8sfromscratch.provisioning.history.origin import describe_basis, find_users_checkout
 from k8sfromscratch.provisioning.history.published import Published, read_published
+from k8sfromscratch.provisioning.manifests.steps import list_contents
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, CLUSTER, Change, Plan
 from k8sfromscratch.provisioning.runner.managed_cluster import DEPLOY, ManagedCluster
 from k8sfromscratch.provisioning.users.decisions.bindings import describe_roles
@@ -59,6 +60,9 @@ def plan_on_machines(
             data = {"prune": scope.prune, **scope.consents, **bundle, **({"basis_file": file} if with_basis else {})}
             plan = pyinfra.plan([DEPLOY], data)
             basis = Basis(**json.loads(file.read_text())) if file.exists() else None
+    elif cluster.spec.manifests:
+        list_contents(None, cluster.spec.manifests)
+        plan = Plan(notes=("No machine runs, so the plan does not list the objects of `manifests`",))
     if with_basis and basis is None and not plan.problems:  # no machine of the lab runs
         basis = describe_basis(_read_inputs(cluster), read_key_set(cluster.directory / "pki"))
     if not scope.limit:

@@ -103,7 +103,8 @@ def _read_output(setting: Terraform) -> Any:
     done = shell.attempt(argv, cwd=Path(setting.directory), env=variables)
     if done.returncode != 0 or not done.stdout.lstrip().startswith(("{", "[", '"')):
         raise ValueError(
-            f"{program} finds no machines in {setting.directory}: run `{program} init` and `{program} apply` there."
+            f"{program} finds no machines in {setting.directory}: check the output's name, and run `{program} init` with the"
+            f" backend that has the state. Only if the machines do not exist yet, run `{program} apply`."
             f" Commands for an existing cluster also work with --name\n{done.stderr.strip()}".rstrip()
         )
     return json.loads(done.stdout)
@@ -135,7 +136,9 @@ def _convert_machine(subject: str, machine: Any, name: str) -> dict[str, Any]:
     ssh = {field: fields.pop(key) for field, key in (SSH_FIELDS | SSH_FILES).items() if key in fields}
     address = fields.pop("address") if "address" in fields else ssh.pop("host", "")
     if not address or not isinstance(address, str):
-        raise ValueError(f"{subject} has no address: it may be off, or its address is not known yet")
+        raise ValueError(
+            f"{subject} has no address: give it the field `address`. If it has one, the machine may be off"
+        )
     if isinstance(own := fields.pop("ssh", {}), dict):
         own = ssh | {key: value for key, value in own.items() if value is not None}
     return {"name": name or _derive_name(address), "address": address, **fields, **({"ssh": own} if own else {})}

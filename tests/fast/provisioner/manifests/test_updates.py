@@ -97,6 +97,15 @@ def test_a_deployment_asks_for_a_replacement_and_announces_nothing_that_waits(
     assert [change.action for change in synchronize.apply_manifests.plan(master)] == ["replace", "create"]
 
 
+@pytest.mark.parametrize(
+    ("fields", "text"), [({"replica": 2}, "spec.replica is no field"), ({"paused": "s3cret"}, "spec.paused")]
+)
+def test_a_plan_refuses_a_wrong_field(shop: Shop, fields: dict, text: str) -> None:
+    with pytest.raises(ProvisioningError, match=f"Deployment/web: {text}") as raised:
+        plan(shop, build_web(shop, **fields))
+    assert "s3cret" not in str(raised.value)
+
+
 def test_an_object_is_not_deleted_for_an_invalid_manifest(shop: Shop) -> None:
     deploy(shop, build_web(shop))
     with pytest.raises(ProvisioningError, match=naming(Code.MANIFEST_REJECTED, "Deployment/web")):
