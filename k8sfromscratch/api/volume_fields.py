@@ -124,3 +124,9 @@ def is_owned_by_pod(claim: Object, pod_uid: str) -> bool:
     """Returns whether the claim was created for this pod, as the claim of an ephemeral volume must be."""
     owner = controller_of(claim)
     return owner is not None and owner["uid"] == pod_uid
+
+
+def read_group(volume: Object) -> int | None:
+    """Returns the group that a PersistentVolume gives to its pods. Upstream also ignores a value that is no ID."""
+    text = annotations_of(volume).get("pv.beta.kubernetes.io/gid", "")
+    return int(text) if text.isascii() and text.isdigit() and len(text) <= 10 and int(text) < 2**31 else None

@@ -155,6 +155,7 @@ def build_container_config(
     placement: Placement = Placement(),
     node: NodeFacts,
     runtime: PodRuntime = PodRuntime(),
+    volume_groups: Sequence[int] = (),
 ) -> ContainerConfig:
     security = merge_security_contexts(pod, container, node)
     _check_user(pod, container, security, image_user)
@@ -188,7 +189,9 @@ def build_container_config(
             place_resources(container_resources(pod, container, node.memory_bytes), placement),
             huge_page_limits=find_limits(container, node.huge_page_sizes),
         ),
-        security=replace(security, supplemental_groups=(*security.supplemental_groups, *plugin_devices.groups)),
+        security=replace(
+            security, supplemental_groups=(*security.supplemental_groups, *plugin_devices.groups, *volume_groups)
+        ),
         target_id=_find_target(container, runtime),
     )
 

@@ -260,6 +260,7 @@ class PodActions:
                 mounts=mounts,
                 devices=context.volumes.container_devices(pod, container),
                 plugin_devices=plugin_devices,
+                volume_groups=context.volumes.list_groups(pod),
                 placement=context.resources.place(pod["metadata"]["uid"], container["name"]),
                 node=context.facts,
                 runtime=runtime,

@@ -182,6 +182,10 @@ class PersistentVolumes:
         """Returns a volume of a pod. `set_up` must have been called."""
         return self._ready[uid][name]
 
+    def list_groups(self, uid: str) -> list[int]:
+        volumes = (ready.persistent for ready in self._ready.get(uid, {}).values() if ready.persistent)
+        return sorted({group for group in map(volume_fields.read_group, volumes) if group is not None})
+
     def forget_pod(self, uid: str) -> None:
         self._ready.pop(uid, None)
 

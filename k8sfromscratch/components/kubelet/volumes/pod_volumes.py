@@ -286,6 +286,10 @@ class Volumes:
             Path(volume["hostPath"]["path"]) if volume_type(volume) == "hostPath" else self._root / uid / _path(volume)
         )
 
+    def list_groups(self, pod: Object) -> list[int]:
+        """Returns the groups that the pod's persistent volumes add to its containers."""
+        return self._persistent.list_groups(pod["metadata"]["uid"])
+
     def container_devices(self, pod: Object, container: Object) -> list[Device]:
         """Returns the persistent volumes that the container uses as block devices. Call `set_up` first."""
         volumes = {volume["name"]: volume for volume in pod["spec"].get("volumes") or ()}
