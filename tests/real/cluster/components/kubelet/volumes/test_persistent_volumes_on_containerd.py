@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from k8sfromscratch.api.registry import NODES, PERSISTENT_VOLUME_CLAIMS, PODS
+from k8sfromscratch.api.registry import NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS
 from k8sfromscratch.volume_store.nfs import explain_missing_client
 from tests.support.cluster.kubelet.persistent_volumes_on_containerd import (
     MOUNT,
@@ -59,6 +59,18 @@ def test_the_group_of_the_pod_can_write_and_others_are_unchanged(run_story, tmp_
             assert expected in output if expected else not output, "a hostPath volume belongs to the node"
         assert (tmp_path / "disk/old/deep/file").read_text() == "12\n"
         assert outside.stat().st_gid == 0 and outside.stat().st_mode & 0o777 == 0o644
+
+    run_story(story)
+
+
+def test_a_pod_gets_the_group_of_its_volume(run_story, tmp_path):
+    async def story(cluster):
+        await apply_bound_claim(cluster, "data", hostPath={"path": str(tmp_path)})
+        annotations = {"pv.beta.kubernetes.io/gid": "777"}
+        await cluster.client.patch(PERSISTENT_VOLUMES, "data", {"metadata": {"annotations": annotations}})
+        await cluster.create("web", {"name": "app", **MOUNT}, volumes=[using("data")])
+        await cluster.running("web")
+        assert "777" in (await cluster.exec("web", "id", "-G")).split()
 
     run_story(story)
 
