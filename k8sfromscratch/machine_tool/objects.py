@@ -229,7 +229,8 @@ class _Addons:
 
     def _remove_namespace(self, live: Object) -> str:
         """Returns the action. A namespace with objects of a user loses only ours, and then belongs to the user."""
-        api, path = self._api, str(self._api.locate(live))
+        api = self._api
+        path = str(api.locate(live))
         contents = list(api.list_contents(live["metadata"]["name"]))
         is_shared = any(map(_is_users, contents))
         if not self._is_dry and is_shared:

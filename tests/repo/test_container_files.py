@@ -29,6 +29,7 @@ PLAIN_PATHS = {
     "volumes/nfs_volumes.py": "mount points of NFS volumes, which no container mounts, never files in a volume",
     "volumes/shared_storage.py": "the link to the shared storage, which only root can write",
     "volumes/shared_volumes.py": "the links to shared volumes, which no container can change, never files in a volume",
+    "volumes/single_pod.py": "empty records in the pods' directories, which no container mounts",
     "volumes/plugin_registration.py": "sockets of plugins, which only root can create",
 }
 """Modules that never touch a file that a container can change."""

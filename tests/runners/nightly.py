@@ -12,12 +12,11 @@ SLOW_FILES = {
     "day-two": ("tests/vm/test_vm_day_two.py", 30),
     "arm64": ("tests/vm/test_vm_arm64.py", 52),
     "tiny": ("tests/vm/test_vm_tiny.py", 27),
-    "nfs": ("tests/vm/test_vm_nfs.py", 45),
     "shop": ("tests/vm/test_vm_shop.py", 15),
 }
 """The file and the minutes of each group that is too long for every night. `make soak` runs them."""
-ENGINES = "tests/vm/test_vm_engines.py"
-"""`make soak` runs it."""
+ENGINES, NFS = "tests/vm/test_vm_engines.py", "tests/vm/test_vm_nfs.py"
+"""`make soak` runs them."""
 
 
 def plan(driver: str) -> Parts:
@@ -36,7 +35,7 @@ def plan(driver: str) -> Parts:
         *pools.paths,
         *(file for file, _ in SLOW_FILES.values()),
     ]
-    others = run_pytest("roles and images", 14, "tests/vm", ignored=[*elsewhere, ENGINES])
+    others = run_pytest("roles and images", 14, "tests/vm", ignored=[*elsewhere, ENGINES, NFS])
     groups = (
         Group("pools", (pools,), {"LAB_NAME": "kfsa", "LAB_MACHINE_CIDR": "10.85.0.0/24"}, needs_libvirt=True),
         build_vagrant_group(driver, ROOT),

@@ -21,7 +21,7 @@ from tests.runners.lab_steps import (
     run_vm_lab_tests,
 )
 from tests.runners.long_run import Parts, Search, list_groups
-from tests.runners.nightly import ENGINES, SLOW_FILES
+from tests.runners.nightly import ENGINES, NFS, SLOW_FILES
 from tests.runners.steps import PYTHON, Group, Step
 from tests.support.docker_host import DockerHost
 
@@ -72,6 +72,7 @@ def plan(driver: str) -> Parts:
             _plan_exercises(),
         ),
         "engines": (Group("docker-podman", (run_pytest("on cgroup v2", 105, ENGINES),)),),
+        "nfs": (Group("nfs", (run_pytest("a real server", 65, NFS),)),),
         "virtual-machines": tuple(
             Group(name, (run_pytest("a cluster", minutes, file),)) for name, (file, minutes) in SLOW_FILES.items()
         ),

@@ -146,7 +146,8 @@ def test_a_damaged_snapshot_in_an_intact_file_is_refused(source: Source, tmp_pat
     ],
     ids=["other", "public", "none"],
 )
-def test_a_wrong_key_is_refused(source: Source, tmp_path: Path, key: str | None, expected: str) -> None:
+def test_a_wrong_key_is_refused(source: Source, tmp_path: Path, key: str | None, expected: str, monkeypatch) -> None:
+    monkeypatch.setattr("k8sfromscratch.provisioning.backups.opening.list_keys", list)  # those of this computer
     (tmp_path / "key").write_text(key or "")
     with (
         pytest.raises(ProvisioningError, match=expected),

@@ -72,7 +72,7 @@ def test_a_compact_master_needs_only_the_memory_of_a_worker() -> None:
 def test_the_users_network_plugin_may_route_the_pods_range_but_no_chain_may_drop_it() -> None:
     facts = replace(GOOD, deployed=True, routes=(("10.244.1.0/24", "tunl0"),), dropping_chains=("inet filter forward",))
     settings = Mock(cni="none", pod_ranges=WANTED.ranges["pod_cidr"], service_ranges=WANTED.ranges["service_cidr"])
-    machine = Mock(facts=facts, settings=settings, address=WANTED.addresses[0], ips=(), sysctls=SYSCTLS)
+    machine = Mock(facts=facts, survey=None, settings=settings, address=WANTED.addresses[0], ips=(), sysctls=SYSCTLS)
     machine.read_user_flags.return_value = {}
     machine.deployment.machines = []
     machine.deployment.clock.now().timestamp.return_value = NOW_S

@@ -78,6 +78,7 @@ class Addons:
             report=Report(),
             is_dry=True,
             broken_addons=(),
+            note_change=lambda: None,
             remember=lambda key, work: Diagnosis(),  # there are no machines to examine
         )
         return master
