@@ -11,7 +11,6 @@ from pathlib import Path
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
 from k8sfromscratch.core.containers.names import parse_resolv_conf
-from k8sfromscratch.core.protocols.dns.encoded import parse_answer
 from k8sfromscratch.core.protocols.dns.forwarding import Upstream
 from k8sfromscratch.core.protocols.dns.message import NOERROR, NXDOMAIN, RCODE_NAMES, Answer, Query, build_query
 from k8sfromscratch.core.protocols.dns.names import parse_name
@@ -108,6 +107,8 @@ class ExternalNames:
 
     async def _ask(self, query: Query) -> Answer:
         """Returns the first usable answer. Raises the last error if no server has one."""
+        from k8sfromscratch.core.protocols.dns.encoded import parse_answer  # most clusters have no such Service
+
         last: Exception = OSError("no DNS server is configured")
         for server in [*(self._servers or _read_servers())] * PASSES:
             packet = build_query(query, self._env.rng.getrandbits(16))

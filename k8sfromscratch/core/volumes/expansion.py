@@ -58,12 +58,13 @@ def needs_node(claim: Object, volume: Object) -> bool:
     return present is not None and volume_fields.capacity_of(volume) > parse_quantity(str(present))
 
 
-def is_withdrawn(claim: Object, size: str) -> bool:
-    """Returns whether the user has lowered the request below the size of an expansion.
+def is_withdrawn(claim: Object) -> bool:
+    """Returns whether the user has lowered the request that an expansion serves. The volume itself can be rounded up.
 
-    The resizer accepts the new request only after the kubelet has reported that size as not possible.
+    The resizer accepts the new request only after the kubelet has reported the earlier one as not possible.
     """
-    return volume_fields.requested_size(claim) < parse_quantity(str(size))
+    allocated = (status_of(claim).get("allocatedResources") or {}).get("storage")
+    return allocated is not None and volume_fields.requested_size(claim) < parse_quantity(str(allocated))
 
 
 def has_obsolete_size(claim: Object, volume: Object) -> bool:

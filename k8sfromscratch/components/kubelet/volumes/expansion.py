@@ -48,7 +48,7 @@ class NodeExpansion:
             text = f'MountVolume.NodeExpandVolume failed for volume "{name}" : {error}'
             self._events.event(pod, "Warning", "FileSystemResizeFailed", text)
             is_final = isinstance(error, DriverError) and (
-                error.is_infeasible or (not error.is_uncertain and expansion.is_withdrawn(claim, size))
+                error.is_infeasible or (not error.is_uncertain and expansion.is_withdrawn(claim))
             )
             phase = expansion.NODE_INFEASIBLE if is_final else ""
             await self._write_status(claim, expansion.fail(claim, phase, str(error), self._now()))

@@ -22,7 +22,6 @@ from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.common.records import record
 from k8sfromscratch.components.kubelet.decisions.volume_plugins import find_plugin
 from k8sfromscratch.components.kubelet.measurements import Measurements
-from k8sfromscratch.components.kubelet.volumes import single_pod
 from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiVolume
 from k8sfromscratch.components.kubelet.volumes.csi_volumes import CsiVolumes, Usage
 from k8sfromscratch.components.kubelet.volumes.group_ownership import set_group
@@ -113,7 +112,10 @@ class PersistentVolumes:
             if DRIVER in volume:
                 return await self._set_up_csi(pod, volume, None)
             return await self._set_up_nfs(pod, volume["name"], volume[NFS], None)
-        single_pod.reserve(self._root, pod["metadata"]["uid"], persistent)
+        if "ReadWriteOncePod" in volume_fields.access_modes(persistent):
+            from k8sfromscratch.components.kubelet.volumes import single_pod
+
+            single_pod.reserve(self._root, pod["metadata"]["uid"], persistent)
         if DRIVER in persistent["spec"]:
             return await self._set_up_csi(pod, volume, persistent)
         name = persistent["metadata"]["name"]

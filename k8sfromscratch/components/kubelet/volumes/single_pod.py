@@ -8,7 +8,6 @@ record outlives the kubelet, and is deleted with the pod's other volumes, after 
 
 from pathlib import Path
 
-from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 
@@ -16,9 +15,7 @@ _RECORDS = "volumes/kubernetes.io~single-pod"
 
 
 def reserve(root: Path, uid: str, persistent: Object) -> None:
-    """Does nothing for other access modes. `root` is the kubelet's directory. Can be repeated. Raises MountFailure."""
-    if "ReadWriteOncePod" not in volume_fields.access_modes(persistent):
-        return
+    """`root` is the kubelet's directory. Can be repeated. Raises MountFailure."""
     name, pods = persistent["metadata"]["name"], root / "pods"
     record = pods / uid / _RECORDS / name
     try:

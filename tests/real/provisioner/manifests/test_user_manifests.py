@@ -193,7 +193,7 @@ def test_errors_name_the_file_and_the_object(site: Site) -> None:
     ):
         list_contents(None, [site.write(settings), site.write(settings)])
     with pytest.raises(ProvisioningError, match=naming(Code.MANIFEST_INVALID, "3.yaml", "ConfigMap/a", "dta")):
-        site.deploy(site.write(settings | {"dta": {}}))
+        list_contents(None, [site.write(settings | {"dta": {}})])
     with pytest.raises(
         ProvisioningError, match=naming(Code.MANIFEST_REJECTED, "4.yaml", "Gadget/a in shop", "kind in v1")
     ):

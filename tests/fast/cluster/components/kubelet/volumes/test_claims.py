@@ -77,7 +77,8 @@ def test_a_volume_for_one_pod_has_no_second_one_also_after_a_restart_of_the_kube
 )
 def test_a_lower_request_ends_an_expansion_that_fails(requested: str, code: grpc.StatusCode, phase: str) -> None:
     request = {"resources": {"requests": {"storage": requested}}}
-    objects = bind(request, {"capacity": {"storage": "9Gi"}}, capacity={"storage": "1Gi"})
+    rounded_up = {"capacity": {"storage": "10Gi"}}
+    objects = bind(request, rounded_up, capacity={"storage": "1Gi"}, allocatedResources={"storage": "9Gi"})
 
     async def resize(size_bytes: int) -> None:
         raise DriverError(code, "not now")
