@@ -1,11 +1,14 @@
 """The class `shared` in a lab with default settings. The last tests turn scheduled backups on."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import pytest
 
+from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.providers.faults import Faults
+from tests.support.docker_host import DockerHost
+from tests.support.provisioner.clusters.docker import NUMBER, use_host
 from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
 from tests.support.provisioner.clusters.shared_volumes import (
     create_claim,
@@ -35,7 +38,7 @@ def cluster(lab: Cluster) -> Iterator[Cluster]:
     yield lab
 
 
-def test_two_nodes_share_a_claim_with_and_without_a_class_also_after_a_snapshot(cluster: Cluster) -> None:
+def share_claims_through_a_snapshot(cluster: Cluster) -> None:
     claims = {"named": "shared", "plain": None}
     for claim, storage_class in claims.items():
         create_claim(cluster, claim, storage_class=storage_class)
@@ -44,14 +47,28 @@ def test_two_nodes_share_a_claim_with_and_without_a_class_also_after_a_snapshot(
     for claim in claims:
         run_in(cluster, f"{claim}1", f"echo {claim} >/data/file")
         assert run_in(cluster, f"{claim}2", "cat /data/file") == claim
-    devices = run(["losetup", "--associated", str(cluster.directory / "volumes/disk.img")]).stdout
-    assert len(devices.splitlines()) == 1
     cluster.kfs("snapshot", "save", "shared")
     run_in(cluster, "named1", "echo later >/data/file")
     cluster.kfs("snapshot", "restore", "shared", "--yes")
     assert [run_in(cluster, f"{claim}2", "cat /data/file") for claim in claims] == [*claims]
     cluster.kfs("snapshot", "delete", "shared", "--yes")
     assert cluster.apply()["changes"] == []
+
+
+def test_two_nodes_share_a_claim_with_and_without_a_class_also_after_a_snapshot(cluster: Cluster) -> None:
+    share_claims_through_a_snapshot(cluster)
+    devices = run(["losetup", "--associated", str(cluster.directory / "volumes/disk.img")]).stdout
+    assert len(devices.splitlines()) == 1
+
+
+def test_a_lab_in_docker_has_the_class(clusters: Clusters, needs: Callable[..., None], monkeypatch) -> None:
+    needs("dockerd", "docker", "iptables")
+    host = DockerHost(CACHE_DIR.resolve() / "docker-host", NUMBER)  # runc refuses a path with a link
+    clusters.cleanup.enter_context(use_host(host))
+    monkeypatch.setenv("DOCKER_HOST", host.url)
+    cluster = clusters.lab(provider="docker", workers=2)
+    cluster.apply()
+    share_claims_through_a_snapshot(cluster)
 
 
 def test_a_volume_reports_its_own_usage_and_grows(cluster: Cluster) -> None:
