@@ -72,7 +72,7 @@ def plan(driver: str) -> Parts:
             _plan_exercises(),
         ),
         "engines": (Group("docker-podman", (run_pytest("on cgroup v2", 105, ENGINES),)),),
-        "nfs": (Group("nfs", (run_pytest("a real server", 65, NFS),)),),
+        "nfs": (Group("nfs-server", (run_pytest("a real server", 65, NFS),)),),
         "virtual-machines": tuple(
             Group(name, (run_pytest("a cluster", minutes, file),)) for name, (file, minutes) in SLOW_FILES.items()
         ),
