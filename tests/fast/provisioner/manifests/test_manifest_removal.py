@@ -32,7 +32,7 @@ def test_an_object_leaves_only_with_prune(shop: Shop) -> None:
 
 def test_a_failed_deployment_has_recorded_its_objects(shop: Shop) -> None:
     with pytest.raises(ProvisioningError):
-        shop.apply(shop.write(shop.build("ConfigMap", "first"), shop.build("ConfigMap", "second", typo=1)))
+        shop.apply(shop.write(shop.build("ConfigMap", "first"), shop.build("ConfigMap", "second", data={"no key": ""})))
     assert shop.apply(prune=True) == {"first": "", "second": "it does not exist"}
 
 
