@@ -232,7 +232,8 @@ class _Addons:
         api = self._api
         path = str(api.locate(live))
         contents = list(api.list_contents(live["metadata"]["name"]))
-        is_shared = any(map(_is_users, contents))
+        uids = {found["metadata"]["uid"] for found in contents}
+        is_shared = any(_is_users(found, uids) for found in contents)
         if not self._is_dry and is_shared:
             for own in (found for found in contents if ANNOTATION in annotations_of(found)):
                 api.request("DELETE", str(api.locate(own)))
@@ -295,9 +296,11 @@ class _Addons:
         apply(api, wanted, manager, live)
 
 
-def _is_users(found: Object) -> bool:
+def _is_users(found: Object, uids: Collection[str]) -> bool:
+    """`uids` are those of the namespace's objects. An owner outside of it, such as an operator's resource, is a user's."""
+    is_owned = any(owner["uid"] in uids for owner in found["metadata"].get("ownerReferences") or ())
     is_automatic = found["kind"] in AUTOMATIC or f"{found['kind']}/{found['metadata']['name']}" in AUTOMATIC
-    return not (is_automatic or ANNOTATION in annotations_of(found) or found["metadata"].get("ownerReferences"))
+    return not (is_automatic or ANNOTATION in annotations_of(found) or is_owned)
 
 
 def _choose_manager(manifest: Object) -> str:

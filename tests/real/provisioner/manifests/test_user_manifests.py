@@ -236,6 +236,10 @@ def test_a_claim_of_an_addon_grows_and_a_smaller_size_names_the_remedy(site: Sit
     assert "create PersistentVolumeClaim/prometheus" in deploy(1)
 
     rules = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "rules", "namespace": "monitoring"}}
+    owner = site.api.request("GET", "/api/v1/namespaces/default")["metadata"]
+    rules["metadata"]["ownerReferences"] = [
+        {"apiVersion": "v1", "kind": "Namespace", "name": "default", "uid": owner["uid"]}
+    ]
     site.api.request("POST", site.api.collection(rules), rules)
     removal = read_manifests(render("manifests/monitoring-removed.yaml"))
     assert "update Namespace/monitoring" in list(converge(site.api, removal, is_dry=False))
