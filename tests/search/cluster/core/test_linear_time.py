@@ -1,7 +1,8 @@
 """The time for a request grows in proportion to the lists and maps that the client sends.
 
 Each case prepares its input for a size and returns the work. The test compares processor times, so the speed of the
-machine does not matter.
+machine does not matter. The cost of new pages of memory does, so this is a search. It finds quadratic work inside of C,
+which the fast tests' counts of instructions miss.
 """
 
 import gc
@@ -112,8 +113,8 @@ def rewrite_odd_page(part: str, size: int) -> Work:
 CASES: dict[str, tuple[int, Callable[[int], Work]]] = {
     "duplicate key": (1000, parse_duplicate),
     "duplicate key below a long key": (2000, lambda n: parse_duplicate(n, "k" * 50 * n)),
-    # Above 4,000 fields, the errors need new pages of memory, whose cost depends on the machine.
-    "unknown fields": (400, lambda n: partial(schema.check, PODS, dict.fromkeys(words(n), 1))),
+    # With thousands of fields, the errors need new pages of memory, whose cost depends on the machine.
+    "unknown fields": (120, lambda n: partial(schema.check, PODS, dict.fromkeys(words(n), 1))),
     "kubectl apply of one variable": (
         200,
         lambda n: patch(pod({"env": named(n)}), pod({"$setElementOrder/env": named(n), "env": named(1, value="x")})),
