@@ -8,7 +8,8 @@ docs/explanation/machine_failures.md has the rules.
 """
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object, annotations_of
+from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
+from k8sfromscratch.api.volume_fields import SHARED_PROVISIONER
 
 SUSPECTS = "k8sfromscratch.io/suspects"
 """On a Node: the names of the nodes that it monitors and that do not answer, separated by commas."""
@@ -21,6 +22,9 @@ SUSPECTS_MAX = 12
 """A node monitors at most this many others."""
 AGREED = "NodeUnreachable"
 """The reason of the condition Ready after an agreement. The kubelet replaces it when it returns."""
+LEASE_S, SHORT_LEASE_S = 40, 16
+RENEWALS = 4
+"""A kubelet renews its lease this often within its duration, as upstream's does."""
 
 
 def read_suspects(node: Object) -> frozenset[str]:
@@ -31,6 +35,18 @@ def read_suspects(node: Object) -> frozenset[str]:
 def was_running(lease: Object | None) -> bool:
     """Returns whether the node's kubelet would have announced a shutdown of its machine, and has not."""
     return annotations_of(lease or {}).get(MACHINE_STATE) == RUNNING
+
+
+def choose_lease_s(node: Object) -> int:
+    """A shared volume for one writer moves only after a fence, which waits for a missed renewal."""
+    has_writer = any(f"/{SHARED_PROVISIONER}^" in name for name in status_of(node).get("volumesInUse") or ())
+    return SHORT_LEASE_S if has_writer else LEASE_S
+
+
+def read_renewal_s(lease: Object | None) -> float:
+    """Returns the time between two renewals."""
+    is_short = spec_of(lease or {}).get("leaseDurationSeconds") == SHORT_LEASE_S
+    return (SHORT_LEASE_S if is_short else LEASE_S) / RENEWALS
 
 
 def is_agreed_unreachable(node: Object) -> bool:

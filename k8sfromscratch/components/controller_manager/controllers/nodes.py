@@ -80,17 +80,20 @@ class _Heartbeats:
             if old is not None and spec_of(old).get("renewTime") != spec_of(new).get("renewTime"):
                 self._reports.record_renewal(name, self._clock.now())
 
+    def find_lease(self, name: str) -> Object | None:
+        return self.leases.store.get(f"{LEASE_NAMESPACE}/{name}")
+
     def find_witnesses(self, name: str) -> list[str]:
         """Returns the ready peers that report the node, if they are enough and its machine was not shut down."""
         reporting = self._reports.list_witnesses(name)
         found = [peer for peer in reporting if is_condition_true(self._nodes.get(peer) or {}, "Ready")]
-        is_agreed = len(found) >= WITNESSES_MIN and was_running(self.leases.store.get(f"{LEASE_NAMESPACE}/{name}"))
+        is_agreed = len(found) >= WITNESSES_MIN and was_running(self.find_lease(name))
         return found if is_agreed else []
 
     async def check(self, node: Object, now: datetime, options: node_lifecycle.Monitoring) -> bool:
         """Updates the node's entry in `health`. Returns False if the node seems silent, but its Lease was not read."""
         name = objects.name(node)
-        self._observe(node, self.leases.store.get(f"{LEASE_NAMESPACE}/{name}"), now)
+        self._observe(node, self.find_lease(name), now)
         share = 0.5 if self._clock.monotonic() >= self._next_read_s else 1.0
         if not node_lifecycle.is_silent(node, self.health[name], now, options, share=share):
             return True
@@ -144,9 +147,9 @@ def node_lifecycle_controller(context: Context) -> Controller:
             return Plan((Emit(removed, "Normal", "RemovingNode", text),) if removed is not None else ())
         is_new, references[key] = key not in references, node
         witnesses = heartbeats.find_witnesses(key)
-        monitoring = (
-            node_lifecycle.shorten_grace(context.options.monitoring) if witnesses else context.options.monitoring
-        )
+        monitoring = context.options.monitoring
+        if witnesses:
+            monitoring = node_lifecycle.shorten_grace(monitoring, heartbeats.find_lease(key))
         if await heartbeats.check(node, now, monitoring):
             health = heartbeats.health[key]
             result = node_lifecycle.plan(node, health, list_pods(key), zones, now, monitoring, witnesses)

@@ -1,7 +1,7 @@
 """Registers the node, reports its status, and renews its lease.
 
-Two loops run concurrently. The first renews the lease every 10 s. The node lifecycle controller needs nothing else to
-know that the node is alive. The second checks the status every 10 s, or every second while the node is not ready. It
+Two loops run concurrently. The first renews the lease, usually every 10 s. The node lifecycle controller needs nothing
+else to know that the node is alive. The second checks the status every 10 s, or every second while the node is not ready. It
 writes the status if it has changed, and at least every 5 minutes. Both continue after failures of the API. If the node
 object was deleted, it is created again.
 """
@@ -35,14 +35,12 @@ from k8sfromscratch.components.kubelet.node.node_object import (
 )
 from k8sfromscratch.core.backoff import pace_s
 from k8sfromscratch.core.containers.device_allocations import DeviceCount
-from k8sfromscratch.core.node_failures import MACHINE_STATE, RUNNING, STOPPING
+from k8sfromscratch.core.node_failures import MACHINE_STATE, RUNNING, STOPPING, choose_lease_s, read_renewal_s
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure, RuntimeVersion
 
 log = logging.getLogger(__name__)
 
 
-LEASE_DURATION_S = 40
-LEASE_RENEWAL_S = 10.0
 HEARTBEAT_TIMEOUT_S = 10.0
 """Timeout of one attempt to renew the lease or to report the status. It leaves time for more attempts before the lease
 expires.
@@ -273,7 +271,7 @@ class NodeReporter:
             try:
                 async with asyncio.timeout(HEARTBEAT_TIMEOUT_S):
                     held = await self._renew(held)
-                pause_s = LEASE_RENEWAL_S
+                pause_s = read_renewal_s(held)
             except (ApiError, TransportError, TimeoutError) as error:
                 log.warning(
                     "node %s: cannot renew the lease: %s", self._settings.name, str(error) or "request timed out"
@@ -303,7 +301,7 @@ class NodeReporter:
         metadata = {**metadata, "annotations": {**metadata.get("annotations", {}), MACHINE_STATE: self._machine_state}}
         spec = {
             "holderIdentity": self._settings.name,
-            "leaseDurationSeconds": LEASE_DURATION_S,
+            "leaseDurationSeconds": choose_lease_s(self.node or {}),
             "renewTime": format_micro_time(self._env.clock.now()),
         }
         return {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec}

@@ -24,13 +24,19 @@ from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, metadata_of, spec_of
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.components.controller_manager.decisions.nodes.taints import OUT_OF_SERVICE, taints_of
-from k8sfromscratch.core.node_failures import WITNESSES_MIN, is_agreed_unreachable, read_suspects, was_running
+from k8sfromscratch.core.node_failures import (
+    WITNESSES_MIN,
+    is_agreed_unreachable,
+    read_renewal_s,
+    read_suspects,
+    was_running,
+)
 from k8sfromscratch.core.pods.tolerations import find_tolerations
 
 TAINT = {"key": OUT_OF_SERVICE, "value": "fenced", "effect": "NoExecute"}
 """Its value distinguishes it from a user's."""
-RENEWAL_S = 11.0
-"""A kubelet renews its lease each 10 s."""
+LATE_S = 1.0
+"""A renewal counts as missed if it is this late."""
 SKEW_S = 5.0
 """Between the clocks of a lab's machine and of this host."""
 EVACUATION_S = 120.0
@@ -144,7 +150,7 @@ def has_failed(machine: Machine, now_s: float) -> bool:
     return (
         (is_agreed_unreachable(machine.node or {}) or is_reported)
         and not machine.is_stopped_on_purpose
-        and abs(now_s - machine.renewed_s) > RENEWAL_S
+        and abs(now_s - machine.renewed_s) > read_renewal_s(machine.lease) + LATE_S
     )
 
 

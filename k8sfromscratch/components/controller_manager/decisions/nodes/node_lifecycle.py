@@ -27,7 +27,7 @@ from k8sfromscratch.api.times import format_time, parse_optional_time, parse_tim
 from k8sfromscratch.common.records import mutable_record, record
 from k8sfromscratch.components.controller_manager.decisions.nodes import taints
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.node_failures import AGREED, is_agreed_unreachable
+from k8sfromscratch.core.node_failures import AGREED, is_agreed_unreachable, read_renewal_s
 from k8sfromscratch.core.plan import NOTHING, Emit, Patch, Plan, Step, Together, Update, Write, earliest
 
 
@@ -67,8 +67,8 @@ GAP_MAX_S = 30.0
 """Time between two checks of a node that counts as silence of the node. The controller caused the rest itself."""
 QUIET_MAX_S = 20.0
 """The longest time between two checks of a ready node. The caller observes the renewals of its lease meanwhile."""
-MISSED_RENEWAL_S = 12.0
-"""A kubelet renews its lease each 10 s."""
+LATE_S = 2.0
+"""A renewal counts as missed if it is this late."""
 _CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 
 
@@ -91,10 +91,10 @@ def excuse(health: Health, outage_at: datetime | None) -> Health:
     return replace(health, probed_at=outage_at) if outage_at is not None and outage_at > health.probed_at else health
 
 
-def shorten_grace(options: Monitoring) -> Monitoring:
+def shorten_grace(options: Monitoring, lease: Object | None) -> Monitoring:
     """Returns the options for a node that its peers report. Slow machines have a longer grace period, and keep the ratio."""
     slowness = max(options.grace_period_s / Monitoring().grace_period_s, 1.0)
-    return replace(options, grace_period_s=min(MISSED_RENEWAL_S * slowness, options.grace_period_s))
+    return replace(options, grace_period_s=min((read_renewal_s(lease) + LATE_S) * slowness, options.grace_period_s))
 
 
 def is_silent(node: Object, health: Health, now: datetime, options: Monitoring, *, share: float = 1.0) -> bool:

@@ -174,3 +174,20 @@ def test_a_fence_releases_the_pod_of_a_stateful_set_at_once(play):
         assert earlier not in [pod["metadata"]["uid"] for pod in await cluster.every(PODS)]
 
     play(story, nodes=3, options=OPTIONS)
+
+
+@pytest.mark.parametrize(("lease_s", "is_agreed"), [(16, True), (40, False)])
+def test_a_short_lease_is_missed_sooner(play, lease_s, is_agreed):
+    async def story(cluster):
+        await begin(cluster)
+        cluster.power_off("n1")
+        spec = {"leaseDurationSeconds": lease_s, "renewTime": "2030-01-01T00:00:00.000000Z"}
+        await cluster.client.patch(LEASES, "n1-1", {"spec": spec}, LEASE_NAMESPACE)
+        await asyncio.sleep(2)
+        await report(cluster, "n1-1", "n2-1", "n3-1")
+        await asyncio.sleep(3.5)
+        assert not is_agreed_unreachable(await cluster.get(NODES, "n1-1"))
+        await asyncio.sleep(1.5)
+        assert is_agreed_unreachable(await cluster.get(NODES, "n1-1")) == is_agreed
+
+    play(story, nodes=3, options=OPTIONS)

@@ -3,6 +3,8 @@
 import asyncio
 from dataclasses import replace
 
+import pytest
+
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.registry import LEASES, NODES
 from k8sfromscratch.api.times import parse_time
@@ -19,10 +21,10 @@ from k8sfromscratch.components.kubelet.node.node_object import (
     build_node_status,
     build_status_patch,
 )
-from k8sfromscratch.components.kubelet.node.registration import LEASE_DURATION_S, LEASE_RENEWAL_S, NodeReporter
+from k8sfromscratch.components.kubelet.node.registration import NodeReporter
 from k8sfromscratch.core.containers.cgroup_tree import parse_reserved
 from k8sfromscratch.core.identity.access import LOOPBACK
-from k8sfromscratch.core.node_failures import was_running
+from k8sfromscratch.core.node_failures import LEASE_S, RENEWALS, was_running
 from k8sfromscratch.node_interfaces.cri.interface import Image, RuntimeReadiness, RuntimeUnavailable
 from tests.support.cluster.kubelet.node_reporter import NO_NETWORK, READY, SETTINGS, Runtime, reported
 from tests.support.faults.faulty_transport import FaultyTransport
@@ -239,6 +241,29 @@ def test_a_new_node_becomes_ready_shortly_after_its_network(tmp_path):
     reported(story, tmp_path, answer=NO_NETWORK)
 
 
+@pytest.mark.parametrize(("driver", "renewals"), [("shared.k8sfromscratch.io", 10), ("other.example.com", 4)])
+def test_the_writer_of_a_shared_volume_renews_its_lease_more_often(tmp_path, driver, renewals):
+    async def main(env: Env) -> None:
+        server = ApiServer(LocalStorage.memory(env), env, ApiServerOptions(hooks=bootstrap.HOOKS))
+        await server.start()
+        client = Client(DirectTransport(server.handle, LOOPBACK))
+        reporter = asyncio.create_task(NodeReporter(client, env, Runtime(), SETTINGS, tmp_path).run())
+        await asyncio.sleep(5)
+        status = {"volumesInUse": [f"kubernetes.io/csi/{driver}^data"]}
+        await client.patch(NODES, "n1", {"status": status}, subresource="status")
+        await asyncio.sleep(20.5)
+        seen = set()
+        for _ in range(41):
+            seen.add((await client.get(LEASES, "n1", "kube-node-lease"))["spec"]["renewTime"])
+            await asyncio.sleep(1)
+        assert len(seen) - 1 == renewals
+        reporter.cancel()
+        await asyncio.gather(reporter, return_exceptions=True)
+        await server.stop()
+
+    run_virtual(main)
+
+
 def test_the_lease_is_renewed_despite_requests_that_hang(tmp_path):
     async def main(env: Env) -> None:
         server = ApiServer(LocalStorage.memory(env), env, ApiServerOptions(hooks=bootstrap.HOOKS))
@@ -249,9 +274,9 @@ def test_the_lease_is_renewed_despite_requests_that_hang(tmp_path):
         network.fault = "hang"
         await asyncio.sleep(12)
         network.fault = None
-        await asyncio.sleep(LEASE_DURATION_S - 20)
+        await asyncio.sleep(LEASE_S - 20)
         lease = await Client(network.inner).get(LEASES, "n1", "kube-node-lease")
-        assert (env.clock.now() - parse_time(lease["spec"]["renewTime"])).total_seconds() <= LEASE_RENEWAL_S + 1
+        assert (env.clock.now() - parse_time(lease["spec"]["renewTime"])).total_seconds() <= LEASE_S / RENEWALS + 1
         reporter.cancel()
         await asyncio.gather(reporter, return_exceptions=True)
         await server.stop()
@@ -291,9 +316,9 @@ def test_the_lease_does_not_wait_for_the_slots_of_other_requests(tmp_path):
         transport = DirectTransport(server.handle, LOOPBACK)
         busy = Client(transport, slots=TakenSlots())
         reporter = asyncio.create_task(NodeReporter(busy, env, Runtime(), SETTINGS, tmp_path).run())
-        await asyncio.sleep(LEASE_DURATION_S)
+        await asyncio.sleep(LEASE_S)
         lease = await Client(transport).get(LEASES, "n1", "kube-node-lease")
-        assert (env.clock.now() - parse_time(lease["spec"]["renewTime"])).total_seconds() <= LEASE_RENEWAL_S + 1
+        assert (env.clock.now() - parse_time(lease["spec"]["renewTime"])).total_seconds() <= LEASE_S / RENEWALS + 1
         reporter.cancel()
         await asyncio.gather(reporter, return_exceptions=True)
         await server.stop()
@@ -325,7 +350,7 @@ def test_the_lease_announces_a_shutdown_and_keeps_the_announcement(tmp_path):
     async def story(client, runtime, env):
         assert was_running(await client.get(LEASES, "n1", "kube-node-lease"))
         await runtime.reporter.announce_shutdown()
-        for pause_s in (0, 2 * LEASE_RENEWAL_S):
+        for pause_s in (0, 2 * LEASE_S / RENEWALS):
             await asyncio.sleep(pause_s)
             assert not was_running(await client.get(LEASES, "n1", "kube-node-lease"))
 
