@@ -1,4 +1,4 @@
-# PostgreSQL without replication on a shared volume. Each pod also logs its UID there ten times a second.
+# A plain PostgreSQL on a shared volume. Each pod also logs its UID there ten times a second.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: db}
@@ -21,7 +21,7 @@ spec:
         - |
           (while echo $POD >>/data/writers; do sleep 0.1; done &)
           [ -e $PGDATA ] || { initdb --data-checksums && echo 'host all all all trust' >>$PGDATA/pg_hba.conf; }
-          exec postgres -k /tmp -h '*' -c recovery_init_sync_method=syncfs
+          exec postgres -k /tmp -h '*'
         volumeMounts:
         - {name: data, mountPath: /data}
   volumeClaimTemplates:
