@@ -28,6 +28,8 @@ ROWS = (Row("dns_s", "three machines, until DNS answers", "s", ratio=0.5),)
 IN_IMAGES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "etcd", "coredns")
 ON_MACHINES = ("kubeadm", "kubelet", "kubectl")
 BIN = "usr/local/bin"
+LOADER = "/lib64/ld-linux-x86-64.so.2"
+"""ldd does not list it for a program without libraries."""
 KUBECTL = "kubectl --kubeconfig=/etc/kubernetes/admin.conf"
 IGNORE = "--ignore-preflight-errors=all"
 """The machines are containers."""
@@ -94,7 +96,7 @@ def _build_configuration(programs: Path) -> str:
 def _copy_with_libraries(program: Path, root: Path) -> None:
     found = subprocess.run(["ldd", program], capture_output=True, text=True).stdout  # it fails for a static program
     places = {program: root / BIN / program.name}
-    for library in map(Path, re.findall(r"(/\S+) \(0x", found)):
+    for library in map(Path, [LOADER, *re.findall(r"(/\S+) \(0x", found)]):
         places[library] = root / ("lib64" if library.name.startswith("ld-") else "usr/lib") / library.name
     for source, target in places.items():
         target.parent.mkdir(parents=True, exist_ok=True)
