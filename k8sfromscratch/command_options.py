@@ -44,3 +44,8 @@ def parse_limit(text: str) -> int:
     if text != "-1" and (not text.isdigit() or not int(text)):
         raise argparse.ArgumentTypeError(f"{text!r} is not a positive number, and not -1 for all")
     return int(text)
+
+
+def drop_separator(words: list[str]) -> list[str]:
+    """Returns the arguments for another program without a leading `--`."""
+    return words[1:] if words[:1] == ["--"] else words

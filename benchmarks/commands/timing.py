@@ -3,7 +3,8 @@
     cd benchmarks && python -m commands.timing [--sizes 1,10] [--only REGEX]
 
 `inputs` defines the size 1. A command that needs more than ten times as long in the large lab does not scale. Left out:
-`box` and `update`, which wait for Debian's mirror, and `watch` and `console`, which have their own benchmarks. Needs root
+`box` and `update`, which wait for Debian's mirror, `backup list`, which needs a schedule, and `run`, `watch` and `console`.
+Needs root
 and an idle host.
 """
 
@@ -36,7 +37,7 @@ image load image.tar; image list; cluster bundle cluster.bundle --skip-image=bus
 """
 CHANGING = """
 cluster backup create backup.age --volumes --recipient=RECIPIENT; cluster backup verify backup.age -i backup.key
-cluster backup list; cluster restore backup.age -i backup.key -y -n shop --as=copy
+cluster restore backup.age -i backup.key -y -n shop --as=copy
 cluster volume move shop/data --class=shared -y; cluster rotate certificates -y; cluster reboot -y
 cluster snapshot save saved; cluster snapshot export saved saved.snapshot; cluster snapshot restore saved -y
 cluster stop; cluster start; cluster restore backup.age -i backup.key -y

@@ -52,7 +52,7 @@ def run(arguments: argparse.Namespace) -> int:
         pass  # a closed input or output, whose number another file would get
     os.close(descriptor)
     container = RunOptions(
-        command=arguments.arguments,
+        command=command_options.drop_separator(arguments.arguments),
         environment=_variables(arguments.env),
         mounts=arguments.volume,
         user=arguments.user,

@@ -8,11 +8,13 @@ import argparse
 import sys
 import tempfile
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import partial
 from pathlib import Path
 
+from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage
 from k8sfromscratch.provisioning.artifacts import build
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, is_bundle, write_bundle
@@ -67,7 +69,7 @@ def collect_user_files(
     present = {load_recipe(file).reference for file in RECIPES.glob("*.yaml")}
     present |= {image.reference for collected in images.values() for image in collected}
     for reference, is_always_pulled in named.items():
-        if any(fnmatchcase(reference, pattern) for pattern in arguments.skip_image):
+        if any(_is_named(reference, pattern) for pattern in arguments.skip_image):
             continue
         if "@" in reference and fields.runtime == "docker":
             raise SpecError(f"Docker cannot load {reference} by its digest: name a tag, or use --skip-image")
@@ -105,3 +107,10 @@ def _add_images(images: dict[str, list[Image]], folder: Path, find: Callable[[st
         raise problems[0]
     for problem in problems:
         bundle_manifests.warn(str(problem))
+
+
+def _is_named(reference: str, pattern: str) -> bool:
+    """The pattern can also be the name as a manifest has it, such as `busybox`."""
+    with suppress(ValueError):
+        pattern = str(parse_image_name(pattern)) if "*" not in pattern else pattern
+    return fnmatchcase(reference, pattern)

@@ -157,8 +157,3 @@ def refuse_process(name: str | None) -> None:
             f" kubeconfig or kubectl with --name {name}, or choose another name",
             code=Code.WRONG_KIND_OF_CLUSTER,
         )
-
-
-def drop_separator(words: list[str]) -> list[str]:
-    """Returns the arguments for another program without a leading `--`."""
-    return words[1:] if words[:1] == ["--"] else words

@@ -13,8 +13,8 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any
 
-from k8sfromscratch.command_options import add_report_formats
-from k8sfromscratch.provisioning.commands.selection import FILE_NAME, HAS_CHANGES, drop_separator
+from k8sfromscratch.command_options import add_report_formats, drop_separator
+from k8sfromscratch.provisioning.commands.selection import FILE_NAME, HAS_CHANGES
 
 Parser = argparse.ArgumentParser
 

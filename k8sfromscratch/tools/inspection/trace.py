@@ -108,6 +108,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 @with_connection
 async def run(connection: Connection, arguments: argparse.Namespace) -> int:
     """Returns the exit code of the command, or 1 if its objects do not finish in time."""
+    arguments.words = command_options.drop_separator(arguments.words)
     if not arguments.words:
         raise InspectionError("the command is missing: write for example `kfs trace kubectl apply -f web.yaml`")
     if arguments.output:

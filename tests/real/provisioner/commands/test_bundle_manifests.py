@@ -85,12 +85,12 @@ def test_a_charts_images_follow_its_values_and_include_hooks(folder: Path) -> No
 
 def test_images_are_pulled_unless_given_or_skipped(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     write_archive(archive := folder / "own.tar", "own.example/a:1", [make_busybox_layer(folder)], ImageConfig())
-    digest, flags = manifest_digest(archive), {"image": [str(archive)], "skip_image": ["inner.example/*"]}
+    digest, flags = manifest_digest(archive), {"image": [str(archive)], "skip_image": ["inner.example/*", "short"]}
     with serve_image_in_thread(archive) as host:
         write(folder / ".config/containers/registries.conf", f'[[registry]]\nlocation = "{host}"\ninsecure = true')
         write(
             folder / "pod.yaml",
-            build_pod(f"{host}/a", f"{host}/b:1@{digest}", "own.example/a:1", "inner.example/a", "!*:1"),
+            build_pod(f"{host}/a", f"{host}/b:1@{digest}", "own.example/a:1", "inner.example/a", "short", "!*:1"),
         )
         _, images = collect(folder, ["pod.yaml"], **flags)
         with pytest.raises(ProvisioningError, match="Docker cannot load"):

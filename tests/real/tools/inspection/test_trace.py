@@ -133,7 +133,7 @@ def test_an_interrupted_command_can_clean_up(cluster: BlockingCluster, tmp_path:
     for which, code in ((signal.SIGINT, 3), (signal.SIGTERM, 128 + signal.SIGTERM)):
         process = subprocess.Popen(
             # Background jobs of a shell ignore SIGINT, and so would the command if the tests are one.
-            ["env", "--default-signal=INT", *KFS_TRACE, "sh", "-c", script],
+            ["env", "--default-signal=INT", *KFS_TRACE, "--", "sh", "-c", script],
             env={**build_environment(cluster), "TMPDIR": str(tmp_path)},
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
