@@ -4,21 +4,29 @@ A fault begins with its call. When the last one has ended, this module waits unt
 that the next test finds a whole cluster.
 """
 
+import asyncio
 from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager, ExitStack
 from datetime import UTC, datetime
+from functools import partial
+from http import HTTPStatus
 from typing import Self
 
 from k8sfromscratch.api.conditions import is_condition_true
+from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object, spec_of
+from k8sfromscratch.api.registry import LEASE_NAMESPACE, LEASES, NODES
 from k8sfromscratch.api.times import parse_optional_time
-from k8sfromscratch.embedded.python_api import BlockingCluster
+from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.core.node_failures import read_renewal_s
+from k8sfromscratch.embedded.python_api import AsyncCluster, BlockingCluster
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand, build_script
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.faults import Faults
 
 RECOVERY_S = 180
 """A master needs this time on a busy host for its boot, etcd's election and the controllers' leases."""
+ANSWER_S = 1.0
 FAILURE_TAINTS = tuple(
     f"node.kubernetes.io/{name}" for name in ("not-ready", "unreachable", "network-unavailable", "disk-pressure")
 )
@@ -100,12 +108,13 @@ class Machines:
         return {machine for fault in self._active for machine in fault.machines}
 
     def wait_for_nodes(self, machines: Iterable[str], since: datetime) -> None:
-        # After a short fault, a node is still Ready. Only its lease shows that the kubelet runs again.
+        # After a short fault, a node is still Ready, whether its kubelet runs again or not.
         def is_renewed(lease: Object) -> bool:
             return (parse_optional_time(spec_of(lease).get("renewTime")) or since) > since
 
         for machine in machines:
-            self._cluster.wait_for(f"lease/{machine}", is_renewed, namespace="kube-node-lease", timeout_s=RECOVERY_S)
+            if not self._cluster.call(partial(is_on_time, machine)):
+                self._cluster.wait_for(f"lease/{machine}", is_renewed, namespace=LEASE_NAMESPACE, timeout_s=RECOVERY_S)
             self._cluster.wait_for(f"node/{machine}", _has_recovered, timeout_s=RECOVERY_S)
 
     def _begin(self, block: AbstractContextManager[None], *machines: str) -> Fault:
@@ -126,6 +135,19 @@ class Machines:
             recovering, self._recovering = self._recovering, {}
             for machine, since in recovering.items():
                 self.wait_for_nodes([machine], since)
+
+
+async def is_on_time(machine: str, cluster: AsyncCluster) -> bool:
+    """Returns whether the kubelet answers, and has missed no renewal of its lease."""
+    try:
+        async with asyncio.timeout(ANSWER_S):
+            reply = await cluster.client.raw("GET", f"{NODES.path(None, machine, 'proxy')}/healthz")
+            lease = await cluster.client.get(LEASES, machine, LEASE_NAMESPACE)
+    except (ApiError, TransportError, TimeoutError):
+        return False
+    renewed = parse_optional_time(spec_of(lease).get("renewTime"))
+    is_due = renewed is None or (datetime.now(UTC) - renewed).total_seconds() >= read_renewal_s(lease)
+    return reply.status == HTTPStatus.OK and not is_due
 
 
 def _has_recovered(node: Object) -> bool:
