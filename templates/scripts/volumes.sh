@@ -2,7 +2,7 @@
 #
 #   tar | gzip ─► $SPOOL/chunk ─► control host ─► $SPOOL/chunk ─► gzip | tar ─► $VOLUMES/.incoming/NAME ─► $VOLUMES/NAME
 #
-# tar runs as a transient service, and one chunk at a time waits in memory. So a machine with a full disk can send.
+# tar runs as a transient service, and at most two chunks wait in memory. So a machine with a full disk can send.
 
 SPOOL=/run/k8sfromscratch-volume
 UNIT=kfs-volume-transfer
@@ -66,7 +66,7 @@ begin_download() {
     source=$VOLUMES/$1
     [ -z "${3-}" ] || source=$(dirname "$(readlink "$source")")/.$3/$1
     pack="tar --create --format=posix --sparse $OPTIONS --directory=$source . || { [ \$? = 1 ] && touch changed; }"
-    offer="$AWAIT; cat >chunk.new && mv chunk.new chunk && await \"[ ! -e chunk ]\""
+    offer="$AWAIT; cat >chunk.new && await \"[ ! -e chunk ]\" && mv chunk.new chunk"
     begin_transfer "{ $pack; } | gzip -1 | SHELL=/bin/sh split --bytes=${2}M --filter='$offer'"
 }
 

@@ -39,6 +39,8 @@ MANIFEST, SNAPSHOT, ENCRYPTION, KEYS, CLUSTER_FILE = (
     "cluster.yaml",
 )
 FILES = (MANIFEST, KEYS, CLUSTER_FILE, ENCRYPTION, SNAPSHOT)
+PLAIN_PART_MAX = 0.1
+"""This part of a backup may stay uncompressed."""
 AGE = b"age-encryption.org/v1\n"
 WITH_PASSPHRASE = AGE + b"-> scrypt "
 
@@ -165,12 +167,18 @@ class _CheckedOutput:
             raise self._error
 
 
+def choose_level(files: Sequence[Path]) -> int:
+    """Volumes are compressed already. gzip would need 40 s for each GB of them, and save nothing."""
+    plain_bytes = sum(file.stat().st_size for file in files if file.suffix != ".gz")
+    return 3 if plain_bytes > PLAIN_PART_MAX * sum(file.stat().st_size for file in files) else 0
+
+
 def write_backup(content: Path, manifest: Manifest, file: Path, cipher: Cipher) -> None:
     """Packs the folder `content`, which has the layout above, into `file`. Raises BackupError, OSError."""
     manifest.format = FORMAT if manifest.copies else manifest.format
     (content / MANIFEST).write_text(manifest.model_dump_json(indent=1))
     with tempfile.TemporaryFile(dir=content) as packed, create_file(file) as output:
-        with tarfile.open(fileobj=packed, mode="w:gz", compresslevel=3) as tar:
+        with tarfile.open(fileobj=packed, mode="w:gz", compresslevel=choose_level(list_files(content))) as tar:
             for path in list_files(content):
                 entry = tarfile.TarInfo(path.name)
                 entry.size, entry.mode, entry.mtime = path.stat().st_size, 0o600, int(manifest.created.timestamp())

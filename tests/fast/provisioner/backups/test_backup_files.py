@@ -298,3 +298,17 @@ def test_extract_overwrites_nothing(source: Source, tmp_path: Path) -> None:
     shutil.copy(source.identity, tmp_path / "key")
     assert main(["cluster", "backup", "keygen", str(tmp_path / "key")]) == 2
     assert (tmp_path / "key").read_text() == source.identity.read_text()
+
+
+@pytest.mark.parametrize(("volume_bytes", "is_compressed"), [(1000, True), (20_000_000, False)])
+def test_a_backup_that_consists_of_volumes_is_not_compressed_again(
+    source: Source, tmp_path: Path, volume_bytes: int, is_compressed: bool
+) -> None:
+    key, recipient = archive.create_identity()
+    (tmp_path / "key").write_text(key)
+    name = archive.name_volume("pvc-1")
+    file = repack(source, tmp_path / "b", [recipient], lambda folder: (folder / name).write_bytes(bytes(volume_bytes)))
+    with open_backup(file, str(tmp_path / "key")) as backup:
+        assert (backup.folder / name).read_bytes() == bytes(volume_bytes)
+        plain_bytes = sum(part.stat().st_size for part in archive.list_files(backup.folder))
+    assert (file.stat().st_size < plain_bytes) is is_compressed
