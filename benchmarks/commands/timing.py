@@ -4,8 +4,7 @@
 
 `inputs` defines the size 1. A command that needs more than ten times as long in the large lab does not scale. Left out:
 `box` and `update`, which wait for Debian's mirror, `backup list`, which needs a schedule, and `run`, `watch` and `console`.
-Needs root
-and an idle host.
+Needs root and an idle host.
 """
 
 import argparse
@@ -40,7 +39,7 @@ cluster backup create backup.age --volumes --recipient=RECIPIENT; cluster backup
 cluster restore backup.age -i backup.key -y -n shop --as=copy
 cluster volume move shop/data --class=shared -y; cluster rotate certificates -y; cluster reboot -y
 cluster snapshot save saved; cluster snapshot export saved saved.snapshot; cluster snapshot restore saved -y
-cluster stop; cluster start; cluster restore backup.age -i backup.key -y
+cluster snapshot delete saved -y; cluster stop; cluster start; cluster restore backup.age -i backup.key -y
 """
 
 
