@@ -12,10 +12,10 @@ import pytest
 import yaml
 
 from k8sfromscratch.cli.main import build_parser
+from k8sfromscratch.command_options import drop_separator
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import subcommands
-from k8sfromscratch.provisioning.commands.selection import drop_separator
 from k8sfromscratch.provisioning.errors import MissingTool
 from k8sfromscratch.provisioning.model.load import load_settings
 from k8sfromscratch.provisioning.paths import ROOT
