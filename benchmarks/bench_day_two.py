@@ -2,15 +2,15 @@
 
     python benchmarks/bench_day_two.py [--runs 3] [--libvirt]
     python benchmarks/bench_day_two.py --fleet 3 10 30 [--earlier CHECKOUT] [--no-rollouts] [--runs 3]
-    python benchmarks/bench_day_two.py --kubeadm FOLDER [--runs 3]
+    python benchmarks/bench_day_two.py --kubeadm [--runs 3]
 
 With `--libvirt`, it compares the restore of a snapshot instead, until DNS answers on one master and one worker.
 
 With `--fleet`, it measures runs without changes and rollouts on these numbers of machines instead (`fleet.changes`). Each
 machine needs 400 MB of memory. The peer is an earlier checkout, in which `make venv` has run.
 
-With `--kubeadm`, it compares the creation with kubeadm's (`fleet.kubeadm`). The folder has upstream's programs, CoreDNS,
-and etcd 3.5.11 or later.
+With `--kubeadm`, it compares the creation with kubeadm's (`fleet.kubeadm`). `kubeadm` must be in PATH, and its folder must
+have upstream's other programs, CoreDNS, and etcd 3.5.11 or later.
 
 Needs root. The lab has its own name and directory, and is removed at the end. The new version is a copy of the package
 with another version number. Building its files is not counted, and neither is that for the first version. Exits with 1
@@ -87,7 +87,7 @@ def main() -> int:
     parser.add_argument("--fleet", type=int, nargs="+", metavar="MACHINES")
     parser.add_argument("--earlier", type=lambda path: Path(path).resolve(), metavar="CHECKOUT")
     parser.add_argument("--no-rollouts", action="store_true")
-    parser.add_argument("--kubeadm", type=lambda path: Path(path).resolve(), metavar="FOLDER")
+    parser.add_argument("--kubeadm", action="store_true")
     arguments = parser.parse_args()
     if min(arguments.fleet or [3]) < 3:
         parser.error("--fleet: a fleet needs a master, an old worker and a new one")
@@ -95,7 +95,8 @@ def main() -> int:
         print("bench_day_two: needs root, for its machines", file=sys.stderr)
         return 2
     if arguments.kubeadm:
-        return int(not report(kubeadm.compare(arguments.kubeadm, arguments.runs), peer="kubeadm"))
+        programs = Path(shutil.which("kubeadm") or parser.error("--kubeadm: kubeadm is not in PATH")).absolute().parent
+        return int(not report(kubeadm.compare(programs, arguments.runs), peer="kubeadm"))
     if arguments.fleet:
         rows = changes.compare(
             arguments.fleet, arguments.earlier, arguments.runs, with_rollouts=not arguments.no_rollouts

@@ -70,6 +70,15 @@ SECTIONS = {
         "nginx",
         "nginx, configured by hand",
     ),
+    "kubeadm": Section(
+        "The creation of a cluster",
+        "bare machines on one host; kubeadm has all its images; median of three",
+        "--kubeadm --runs=3",
+        "kubelet etcd coredns",
+        "kubeadm",
+        is_long=True,
+        benchmark="day_two",
+    ),
     "failover": Section(
         "The failure of a machine",
         "three masters, two workers; time after the fault; one run",
