@@ -17,7 +17,7 @@ from k8sfromscratch.provisioning.runner.lab_cluster import LabCluster
 from k8sfromscratch.provisioning.runner.managed_cluster import ManagedCluster
 from k8sfromscratch.tools.testing import ingress
 from k8sfromscratch.tools.testing.commands import Commands
-from k8sfromscratch.tools.testing.machines import Fault, Machines
+from k8sfromscratch.tools.testing.machines import Fault, Machines, is_on_time
 from k8sfromscratch.tools.testing.remote import RemoteCluster
 
 T = TypeVar("T")
@@ -37,7 +37,7 @@ class ProvisionedCluster(BlockingCluster):
         self._managed = managed
         self._provider = managed.provider if isinstance(managed, LabCluster) else None
         self.timeout_factor: float = (self._provider or managed.spec).timeout_factor
-        self.machines = Machines(self._provider, self, self._reconnect) if self._provider else None
+        self.machines = Machines(self._provider, self, self._reconnect, self._is_on_time) if self._provider else None
         self._disconnected: dict[str, Fault] = {}
 
     def load_image(self, image: str | Path, *, tag: str = "") -> None:
@@ -124,6 +124,9 @@ class ProvisionedCluster(BlockingCluster):
         finally:
             self._reconnect()
         machines.wait_for_nodes([*machines.masters, *machines.workers], since)
+
+    def _is_on_time(self, machine: str) -> bool:
+        return self.call_remote(lambda remote: is_on_time(machine, remote))
 
     def _reconnect(self) -> None:
         """Selects the kubeconfig's context of a master without a fault, if there are masters of both kinds."""

@@ -8,9 +8,8 @@ import asyncio
 from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager, ExitStack
 from datetime import UTC, datetime
-from functools import partial
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.errors import ApiError
@@ -19,13 +18,11 @@ from k8sfromscratch.api.registry import LEASE_NAMESPACE, LEASES, NODES
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.core.node_failures import read_renewal_s
+from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand, build_script
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.faults import Faults
 from k8sfromscratch.tools.testing.remote import RemoteCluster
-
-if TYPE_CHECKING:
-    from k8sfromscratch.tools.testing.cluster import ProvisionedCluster
 
 RECOVERY_S = 180
 """A master needs this time on a busy host for its boot, etcd's election and the controllers' leases."""
@@ -60,13 +57,20 @@ class Machines:
     lab does not support a fault.
     """
 
-    def __init__(self, provider: Provider, cluster: "ProvisionedCluster", on_change: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        provider: Provider,
+        cluster: BlockingCluster,
+        on_change: Callable[[], None],
+        is_on_time: Callable[[str], bool],
+    ) -> None:
         self.masters = [machine.name for machine in provider.spec.machines if machine.role == "master"]
         self.workers = [machine.name for machine in provider.spec.machines if machine.role == "worker"]
         self._provider = provider
         self._faults = Faults(provider)
         self._cluster = cluster
         self._on_change = on_change
+        self._is_on_time = is_on_time
         self._active: dict[Fault, ExitStack] = {}
         self._recovering: dict[str, datetime] = {}
         """The time at which each machine's last fault began to end."""
@@ -116,7 +120,7 @@ class Machines:
             return (parse_optional_time(spec_of(lease).get("renewTime")) or since) > since
 
         for machine in machines:
-            if not self._cluster.call_remote(partial(is_on_time, machine)):
+            if not self._is_on_time(machine):
                 self._cluster.wait_for(f"lease/{machine}", is_renewed, namespace=LEASE_NAMESPACE, timeout_s=RECOVERY_S)
             self._cluster.wait_for(f"node/{machine}", _has_recovered, timeout_s=RECOVERY_S)
 
