@@ -168,7 +168,7 @@ def _name_trigger(wanted: Service, kind: str) -> str:
 
 @machine_operation(
     lambda wanted, kind, **_: _list_reads(
-        [wanted], [_name_trigger(wanted, kind)], f"{UNITS}/{_name_trigger(wanted, kind)}"
+        [wanted], [wanted.unit, _name_trigger(wanted, kind)], f"{UNITS}/{_name_trigger(wanted, kind)}"
     )
 )
 def triggered_service(machine: Machine, /, wanted: Service, kind: str, **values: object) -> Commands:
@@ -178,11 +178,12 @@ def triggered_service(machine: Machine, /, wanted: Service, kind: str, **values:
     present = read_fact(machine, Files, [file.path for file in (*wanted.files, *units)])
     written = select_changed(machine, wanted.files, present)
     changed = select_changed(machine, units, present)
-    found = read_fact(machine, Units, [name])[name]
+    states = read_fact(machine, Units, [wanted.unit, name])
+    found = states[name]
     if changed or found.needs_reload or not (found.active and found.enabled):
         machine.announce("restart" if found.active else "start", name)
-        enable = f"{ENABLE} {name}"
-        yield Steps(enable, "systemctl daemon-reload", f"systemctl restart {name}", files=[*written, *changed])
+        reload = ["systemctl daemon-reload"] if any(state.is_known for state in states.values()) else []
+        yield Steps(f"{ENABLE} {name}", *reload, f"systemctl restart {name}", files=[*written, *changed])
     elif written:
         yield Steps(files=written)
 

@@ -370,6 +370,11 @@ def test_a_new_service_starts_without_a_reload(fresh: SimulatedHost) -> None:
     assert run_role(etcd, fresh)[-2:] == [f"{ENABLE} etcd.service", "systemctl restart etcd.service"]
 
 
+def test_a_new_timer_starts_without_a_reload(fresh: SimulatedHost) -> None:
+    name = "renew-certificates.timer"
+    assert run_role(renewal, fresh)[-2:] == [f"{ENABLE} {name}", f"systemctl restart {name}"]
+
+
 def test_the_new_kubelet_has_its_protected_memory_at_once(fresh: SimulatedHost) -> None:
     assert RELOAD in run_role(node, fresh)
 
