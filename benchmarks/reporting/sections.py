@@ -79,6 +79,14 @@ SECTIONS = {
         is_long=True,
         benchmark="day_two",
     ),
+    "fleet": Section(
+        "Changes of a fleet",
+        "all machines on one host; 100 Deployments of two replicas; one run",
+        "--fleet 30 --earlier=.cache/earlier --runs=1",
+        peer="commit 3fff7f13",
+        is_long=True,
+        benchmark="day_two",
+    ),
     "failover": Section(
         "The failure of a machine",
         "three masters, two workers; time after the fault; one run",
