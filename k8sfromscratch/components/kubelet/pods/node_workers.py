@@ -54,7 +54,6 @@ class Pods:
         self._workers: dict[str, PodWorker] = {}
         self._tasks: asyncio.TaskGroup | None = None
         self._seen: dict[str, frozenset[tuple[str, object]]] = {}
-        self._has_listed = False
         self._relist_timer = RelistTimer(context.runtime.watch_events)
         context.admission.on_resize = self._poke
         context.claims.on_health = self._poke
@@ -211,12 +210,11 @@ class Pods:
 
     def _start(self, pod: Object, uid: str, *, gone: bool = False) -> None:
         assert self._tasks is not None, "pods are only handled while run() runs"
-        is_new = self._has_listed and not gone and uid not in self._seen
-        worker = self._workers[uid] = self._make_worker(pod, gone=gone, is_new=is_new)
+        worker = self._workers[uid] = self._make_worker(pod, gone=gone)
         self._tasks.create_task(self._run(worker, uid))
 
-    def _make_worker(self, pod: Object, *, gone: bool, is_new: bool = False) -> PodWorker:
-        worker = PodWorker(self._context, pod, gone=gone, is_new=is_new)
+    def _make_worker(self, pod: Object, *, gone: bool) -> PodWorker:
+        worker = PodWorker(self._context, pod, gone=gone)
         mirror = self._pods.find_mirror(pod) if is_static_pod(pod) else None
         if mirror is not None:
             worker.update_mirror(mirror)
@@ -279,7 +277,7 @@ class Pods:
                     self._start(_pod_from_identity(owners[uid]), uid, gone=True)
             elif current.get(uid) != self._seen.get(uid) and current.get(uid) != _summarize(worker.runtime):
                 worker.poke()
-        self._seen, self._has_listed = current, True
+        self._seen = current
 
     async def _release_orphans(self) -> None:
         """Deletes the files and logs of pods that neither the API nor the manifests nor the runtime contain.

@@ -1,12 +1,12 @@
 """Reads the state of one pod from the runtime with few requests.
 
 Listing returns the sandboxes and containers, but not addresses, exit codes and times. These need one request for each
-object. The observer sends it only after the object's state has changed. It lists only the `Parts` that may have changed.
+object. The observer sends it only after the object's state has changed.
 """
 
+import asyncio
 import os
 from dataclasses import replace
-from enum import Flag, auto
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +15,6 @@ from k8sfromscratch.api.pods.spec import find_container
 from k8sfromscratch.components.kubelet.decisions.logs import LogFilter, MalformedLog, tail_offset
 from k8sfromscratch.components.kubelet.log_files import open_log
 from k8sfromscratch.components.kubelet.pods.context import Context
-from k8sfromscratch.components.kubelet.pods.decisions.actions import Action, CreateSandbox, StartContainer
 from k8sfromscratch.components.kubelet.pods.decisions.container_status import find_container_status
 from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, PodRuntime, Sandbox
 from k8sfromscratch.core.network.families import get_version, order_families
@@ -23,24 +22,6 @@ from k8sfromscratch.node_interfaces.cri.interface import NotInRuntime
 
 FALLBACK_LINES, FALLBACK_BYTES = 80, 2048
 """Maximum size of the log's end that replaces a missing termination message, if the container requests this."""
-
-
-class Parts(Flag):
-    NONE = 0
-    SANDBOXES = auto()
-    CONTAINERS = auto()
-    ALL = SANDBOXES | CONTAINERS
-
-
-def find_changed_parts(action: Action) -> Parts:
-    """Any other change of the runtime reaches a worker through PLEG."""
-    match action:
-        case CreateSandbox():
-            return Parts.SANDBOXES
-        case StartContainer():
-            return Parts.CONTAINERS
-        case _:
-            return Parts.ALL
 
 
 class PodObserver:
@@ -52,20 +33,20 @@ class PodObserver:
         self._sandboxes: dict[str, Sandbox] = {}
         self._containers: dict[str, Container] = {}
 
-    async def observe(self, pod: Object, parts: Parts) -> PodRuntime:
+    async def observe(self, pod: Object | None = None) -> PodRuntime:
         """Returns the current state.
 
         `pod` defines which containers use the end of their log as message. Its status contains the resources of
         containers that an earlier kubelet has resized. Raises RuntimeFailure.
         """
         runtime = self._context.runtime
-        if Parts.SANDBOXES in parts:
-            listed = await runtime.list_sandboxes(self._uid)
-            self._sandboxes = {sandbox.id: await self._sandbox(sandbox) for _, sandbox in listed}
-        if Parts.CONTAINERS in parts:
-            found = await runtime.list_containers(self._uid)
-            self._containers = {container.id: await self._container(container, pod) for _, container in found}
-        return PodRuntime(tuple(self._sandboxes.values()), tuple(self._containers.values()))
+        # The order of the two lists does not matter, because the pod's worker creates nothing while it waits for them.
+        listed = await asyncio.gather(runtime.list_sandboxes(self._uid), runtime.list_containers(self._uid))
+        sandboxes = [await self._sandbox(sandbox) for _, sandbox in listed[0]]
+        containers = [await self._container(container, pod) for _, container in listed[1]]
+        self._sandboxes = {s.id: s for s in sandboxes}
+        self._containers = {c.id: c for c in containers}
+        return PodRuntime(tuple(sandboxes), tuple(containers))
 
     def note(self, container_id: str, **changes: Any) -> None:
         """Sets `resources` or `must_restart` of a container, which the runtime does not return."""

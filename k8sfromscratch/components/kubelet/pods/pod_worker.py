@@ -48,7 +48,7 @@ from k8sfromscratch.components.kubelet.pods.decisions.report import Report
 from k8sfromscratch.components.kubelet.pods.decisions.status import build_pod_status, with_own_status
 from k8sfromscratch.components.kubelet.pods.pod_actions import STEP_RETRY_S, PodActions, StepFailed
 from k8sfromscratch.components.kubelet.pods.pod_network import wait_for_network
-from k8sfromscratch.components.kubelet.pods.pod_observer import Parts, PodObserver, find_changed_parts
+from k8sfromscratch.components.kubelet.pods.pod_observer import PodObserver
 from k8sfromscratch.components.kubelet.pods.pod_reporter import PodReporter
 from k8sfromscratch.components.kubelet.sources.objects import FRESH_S, REFRESH_S
 from k8sfromscratch.core.backoff import backoff_s
@@ -79,10 +79,8 @@ class _Failure:
 class PodWorker:
     """Manages one pod."""
 
-    def __init__(self, context: Context, pod: Object, *, gone: bool = False, is_new: bool = False) -> None:
-        """`gone` is true if the API does not contain the pod. Then `pod` contains at least its metadata. `is_new` is true
-        if the runtime is known to have nothing of it.
-        """
+    def __init__(self, context: Context, pod: Object, *, gone: bool = False) -> None:
+        """`gone` is true if the API does not contain the pod. Then `pod` contains at least its metadata."""
         self._context = context
         self._pod = pod
         self._gone = gone
@@ -117,8 +115,8 @@ class PodWorker:
         self._is_starting = not gone and status_of(pod).get("phase", "Pending") == "Pending"
         """Whether the pod is new and has not run yet. `_since_s` is the time when the worker was created."""
         self._wake = asyncio.Event()
-        self._stale = Parts.NONE if is_new else Parts.ALL
-        """What the next pass reads from the runtime. A new status in the API adds nothing."""
+        self._must_observe = True
+        """False if only a new status in the API has started the next pass. It then asks the runtime nothing."""
         self._must_end = asyncio.Event()
         if gone or must_end(pod):
             self._must_end.set()
@@ -139,7 +137,7 @@ class PodWorker:
     def update(self, pod: Object | None) -> None:
         """Sets the pod as the API returned it, or None if it was deleted."""
         if pod is None or pod["spec"] != self._pod["spec"] or must_end(pod):
-            self._stale = Parts.ALL
+            self._must_observe = True
         if pod is None:
             self._gone = True
         else:
@@ -184,7 +182,7 @@ class PodWorker:
 
     def poke(self) -> None:
         """Starts the next pass. Must be called when the runtime's state or a probe's result has changed."""
-        self._stale = Parts.ALL
+        self._must_observe = True
         self._wake.set()
 
     async def run(self) -> None:
@@ -224,7 +222,7 @@ class PodWorker:
             async with asyncio.timeout(pause_s):
                 await self._wake.wait()
         except TimeoutError:
-            self._stale = Parts.ALL
+            self._must_observe = True
 
     async def _sync_or_wait(self, tasks: asyncio.TaskGroup) -> float:
         try:
@@ -232,7 +230,7 @@ class PodWorker:
         except (RuntimeFailure, ClaimFailed, OSError) as error:
             log.warning("pod %s: %s", key_of(self._pod), error)
             self._context.admission.skip(self._uid)
-            self._stale = Parts.ALL
+            self._must_observe = True
             return STEP_RETRY_S
 
     async def _sync(self, tasks: asyncio.TaskGroup) -> float:
@@ -241,9 +239,9 @@ class PodWorker:
         Returns 0 if the state must be observed again at once.
         """
         now = self._context.env.clock.now()
-        if stale := self._stale:
-            self._stale = Parts.NONE
-            self.runtime = await self._observer.observe(self._pod, stale)
+        if self._must_observe:
+            self._must_observe = False
+            self.runtime = await self._observer.observe(self._pod)
         self._links.follow(self._pod, self.runtime.containers)
         self._stops.forget_ended(self.runtime)
         if self._must_end.is_set():
@@ -265,8 +263,7 @@ class PodWorker:
         self._record_notices(step)
         if not self._gone:
             await self._report(step, situation)
-        for action in step.actions:
-            self._stale |= find_changed_parts(action)
+        self._must_observe |= bool(step.actions)
         acted = await self._act(step, tasks, now)
         if step.ended and not acted:
             await self._clean_up()
@@ -476,7 +473,6 @@ class PodWorker:
 
     def _note_failure(self, name: str, error: StepFailed) -> None:
         log.warning("pod %s: %s", key_of(self._pod), error)
-        self._stale = Parts.ALL
         if error.ending is not None:
             self._context.measurements.rejections.labels(error.ending.reason).inc()
             self.end(error.ending)

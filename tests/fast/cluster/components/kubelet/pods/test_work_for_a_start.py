@@ -9,7 +9,6 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.pods import pod_worker
-from k8sfromscratch.components.kubelet.pods.decisions.actions import CreateSandbox, StartContainer
 from k8sfromscratch.components.kubelet.pods.decisions.plan import Plan
 from k8sfromscratch.components.kubelet.pods.decisions.status_patch import may_wait
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
@@ -91,43 +90,6 @@ def test_a_new_status_in_the_api_causes_no_request_to_the_runtime(monkeypatch: p
         assert counts == [0, 1, 1]
 
     run_virtual(scenario)
-
-
-@pytest.mark.parametrize(("is_new", "lists"), [(True, 1), (False, 2)])
-def test_a_start_lists_only_what_each_step_has_changed(monkeypatch: pytest.MonkeyPatch, is_new: bool, lists: int):
-    plans = iter([Plan(actions=(CreateSandbox(0),)), Plan(actions=(StartContainer("app", "regular", 0),))])
-    monkeypatch.setattr(pod_worker, "plan", lambda *_: next(plans, Plan()))
-
-    async def scenario(env: Env) -> None:
-        runtime = AsyncMock(sandbox_ips=AsyncMock(return_value=()), container=AsyncMock(return_value=RUNNING))
-        runtime.list_sandboxes.return_value, runtime.list_containers.return_value = [(0, SANDBOX)], [(0, RUNNING)]
-        admission = AsyncMock(allocated=lambda pod: pod, judge=AsyncMock(return_value=None))
-        context = MagicMock(env=env, admission=admission, log_links=None, runtime=runtime, host_ips=("192.0.2.1",))
-        worker: Any = PodWorker(context, make_pod({"name": "app"}), is_new=is_new)
-        worker._report = worker._resize_pod = worker._refresh_volumes = worker._perform = AsyncMock()
-        running = asyncio.create_task(worker.run())
-        await asyncio.sleep(1)
-        assert not running.done(), running.exception()
-        running.cancel()
-        assert worker.runtime == PodRuntime((SANDBOX,), (RUNNING,))
-        assert [runtime.list_sandboxes.await_count, runtime.list_containers.await_count] == [lists, lists]
-
-    run_virtual(scenario)
-
-
-@pytest.mark.parametrize(("listed", "is_new"), [(None, False), (["uid"], False), (["other"], True)])
-def test_a_pod_is_new_only_if_a_list_has_lacked_it(listed: list[str] | None, is_new: bool) -> None:
-    runtime = AsyncMock(list_containers=AsyncMock(return_value=[]))
-    runtime.list_sandboxes.return_value = [
-        (PodIdentity(uid=uid, name="a", namespace="a"), SANDBOX) for uid in listed or ()
-    ]
-    pods: Any = Pods(MagicMock(runtime=runtime), MagicMock())
-    if listed:
-        asyncio.run(pods._relist())
-    pods._tasks = pods._run = MagicMock()
-    pods._make_worker = MagicMock()
-    pods._start({}, "uid")
-    assert pods._make_worker.call_args.kwargs["is_new"] is is_new
 
 
 @pytest.mark.parametrize(("observed", "pokes"), [((RUNNING,), 0), ((), 1)])
