@@ -37,7 +37,7 @@ def test_a_merged_context_leaves_the_others_and_ends_with_the_cluster(user: User
 def test_a_plan_names_the_machines_that_it_cannot_reach(user: User, needs) -> None:
     needs("ssh")
     (user.home / "cluster.yaml").write_text(OWN)
-    heading, reason = user.kfs("plan", status=1).stderr.splitlines()
+    *_progress, heading, reason = user.kfs("plan", status=1).stderr.splitlines()
     assert heading == "kfs: no machine can be read:" and reason.startswith("  m: ") and "Connection refused" in reason
 
 

@@ -48,6 +48,18 @@ LIVE_NODES = 3
 NODE = "machine"
 """The node of the real kubelet."""
 _TOKEN = "the-administrator"
+_KUBELET = """
+import dataclasses, runpy
+from k8sfromscratch.components.kubelet import options
+
+def use_own_logs(*arguments, read=options.options_from):
+    found = read(*arguments)
+    return dataclasses.replace(found, log_root=found.root.with_name("pod-logs"), log_links=None)
+
+options.options_from = use_own_logs
+runpy.run_module("k8sfromscratch.components.kubelet", run_name="__main__")
+"""
+"""Kubelets of parallel tests cannot share /var/log/pods, because each deletes the logs of pods that it does not know."""
 
 
 @dataclass
@@ -61,8 +73,9 @@ class Cluster:
     processes: dict[str, subprocess.Popen[bytes]] = field(default_factory=dict)
 
     def start(self, name: str, *words: str) -> None:
+        program = ("-c", _KUBELET) if name == "kubelet" else ("-m", f"k8sfromscratch.components.{name}")
         with (self.folder / f"{name}.log").open("ab") as log:
-            command = [sys.executable, "-m", f"k8sfromscratch.components.{name}", *words]
+            command = [sys.executable, *program, *words]
             self.processes[name] = subprocess.Popen(command, stdout=log, stderr=log)
 
     def start_etcd(self) -> None:
