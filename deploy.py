@@ -13,6 +13,7 @@ from k8sfromscratch.provisioning.members.changes import (
     remove_dead,
     remove_departed,
     remove_replaced_nodes,
+    retire_replaced_keys,
 )
 from k8sfromscratch.provisioning.members.external_etcd import use_external_etcd
 from k8sfromscratch.provisioning.members.full_etcd import repair_etcd
@@ -49,6 +50,7 @@ def cluster(*, with_manifests: bool = True) -> None:
     # Lock and check all machines. If one has a problem, none is changed.
     procedure(preflight)
     procedure(check_origin)
+    procedure(retire_replaced_keys)
     procedure(remember_state)
     base()
     pki()

@@ -20,6 +20,7 @@ from k8sfromscratch.provisioning.cluster.key_directory import (
     install_key_set,
     read_key_set,
     record_changes,
+    retire_certificate,
 )
 from k8sfromscratch.provisioning.cluster.report import Report
 from k8sfromscratch.provisioning.codes import Code
@@ -133,6 +134,12 @@ class KeyStore:
     def replace(self, keys: KeySet) -> None:
         with self._converting_errors():
             install_key_set(self.place, keys)
+        self._ensured = None
+
+    def retire(self, certificate: str) -> None:
+        """Lets `ensure` issue this certificate again, with a new key."""
+        with self._converting_errors():
+            retire_certificate(self.place, certificate)
         self._ensured = None
 
     def record(self, files: dict[str, str]) -> KeySet:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from k8sfromscratch.machine_tool.layout import KEYS
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
 from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.disruption.disruption import note_interruptions
@@ -73,6 +73,15 @@ def _join(deployment: Deployment) -> None:
     if cluster.plan.joins or (topology.is_etcd_unknown and (has_leaving_master or has_new_master)):
         _remember_machines(cluster)  # before a machine gets data
         converge(cluster, with_removals=False)
+
+
+@once
+def _retire_keys(deployment: Deployment) -> None:
+    revoked = {step.name for step in observe_cluster(deployment).plan.replacements if step.action is Action.REVOKE}
+    for machine in deployment.active:
+        if machine.name in revoked and machine.is_new:
+            deployment.key_store.retire(f"kubelet-{machine.name}.crt")
+            deployment.key_store.retire(f"kubelet-server-{machine.name}.crt")
 
 
 def _plan_replaced(machine: Machine) -> Iterator[Change]:
@@ -173,6 +182,8 @@ join_members = Procedure(
     lambda machine: _describe(machine.deployment, observe_cluster(machine.deployment).plan.joins),
 )
 """Creates the etcd cluster, or adds, replaces and moves its members. It follows the role `etcd`."""
+retire_replaced_keys = Procedure("Members", check=lambda machine: _retire_keys(machine.deployment))
+"""Gives a machine that replaces a node other keys than the old disk has. It precedes the role `pki`."""
 remove_replaced_nodes = Procedure("Members | Replaced nodes", _remove_replaced, _plan_replaced)
 """Removes the nodes whose names or addresses other machines get. It follows the role `control_plane`."""
 remove_dead = _remove_if(all_are_dead=True)

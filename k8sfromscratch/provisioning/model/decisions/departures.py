@@ -4,7 +4,7 @@
     master becomes a worker            STOP_CONTROL_PLANE ─► its member leaves ─► DEMOTE
     other name                DRAIN ─► STOP_NODE ─► REVOKE ─► DELETE_NODE, and the kubelet registers the new name
     other address             no step: the kubelet reports it
-    other machine, same name  REVOKE, and the new kubelet continues the node
+    other machine, same name  REVOKE, and the new kubelet continues the node with a new key. So does a reinstalled worker.
 
 A node with local volumes goes only if they have moved (`local_volumes`), or if the user has agreed to lose them.
 
@@ -162,6 +162,9 @@ def _list_replacement_steps(topology: Topology, node: Node) -> Iterator[Step]:
                 )
             )
         return
+    if namesake and _is_reinstalled(namesake, node):
+        yield Step(Action.REVOKE, node.name)
+        return
     if namesake and (namesake.node_name == node.name or not node.addresses or namesake.ips & node.addresses):
         return
     renamed = next((machine for machine in usable if machine.node_name == node.name), None)
@@ -195,6 +198,12 @@ def _list_replacement_steps(topology: Topology, node: Node) -> Iterator[Step]:
     yield Step(Action.REVOKE, node.name)
     yield Step(Action.DELETE_NODE, node.name)
     yield from _discard_volumes(topology, [node.name])
+
+
+def _is_reinstalled(machine: MachineState, node: Node) -> bool:
+    """Only a rotation locks out the old disk of a master, which has all keys."""
+    is_worker = not (machine.was_master or node.is_master)
+    return is_worker and not machine.node_name and bool(machine.ips & node.addresses)
 
 
 def _has_been_node(topology: Topology, machine: MachineState, node: Node) -> bool:

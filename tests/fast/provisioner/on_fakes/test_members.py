@@ -3,6 +3,8 @@
 import json
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.hashes import SHA256
 
 from k8sfromscratch.core.lifecycle.keys import REVOCATIONS, format_key_set
 from k8sfromscratch.machine_tool import layout
@@ -224,6 +226,25 @@ def test_a_removed_worker_returns_with_another_certificate(site: Site) -> None:
     site.list_machines(*ONE)
     site.apply()
     assert len(read_revocations(site)["worker-1"].split()) == 2
+    require_data(site)
+
+
+@pytest.mark.parametrize("address", ["", "192.0.2.50"], ids=["same address", "other address"])
+def test_a_reinstalled_worker_gets_new_keys_and_the_old_ones_are_revoked(site: Site, address: str) -> None:
+    files = [site.pki_directory / f"{name}-worker-1.key" for name in ("kubelet", "kubelet-server")]
+    old_keys = {file.read_text() for file in files}
+    old = x509.load_pem_x509_certificate(files[0].with_suffix(".crt").read_bytes())
+    if address:
+        move(site, "worker-1", address)
+    site.reinstall("worker-1")
+    site.apply(is_dry=True)
+    assert {file.read_text() for file in files} == old_keys
+    site.apply()
+    assert old_keys.isdisjoint(file.read_text() for file in files) and "rotate" not in site.notes
+    new = x509.load_pem_x509_certificate(files[0].with_suffix(".crt").read_bytes())
+    assert (
+        site.store.revoked["worker-1"].split()[1] == new.fingerprint(SHA256()).hex() != old.fingerprint(SHA256()).hex()
+    )
     require_data(site)
 
 
