@@ -121,5 +121,5 @@ def _restore(deployment: Deployment, machine: Machine | None, volume: Object, as
     return ""
 
 
-restore_volumes = Procedure("Restore | The files of volumes", _restore_annotated)
+restore_volumes = Procedure("Storage | Restores that are pending", _restore_annotated)
 """It follows the role `backup`."""

@@ -23,6 +23,7 @@ from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 SCHEMA_FILE = "cluster.schema.json"
 HEADER = f"""# yaml-language-server: $schema={SCHEMA_FILE}
 # `kfs cluster plan` shows what `kfs cluster apply` changes. {SCHEMA_FILE} describes all fields.
+# Each node needs one /24 of pod_cidr, which cannot change later.
 """
 POD_CIDR = "10.244.0.0/15"
 """It has ranges for 512 nodes. The default has 256, and must stay, because the range of a cluster cannot change."""

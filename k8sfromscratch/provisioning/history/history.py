@@ -141,6 +141,11 @@ def _close(deployment: Deployment, result: Result) -> None:
         share_with_masters(deployment, {HISTORY: format_entries([*earlier, closed])})
 
 
+def _close_at_end(deployment: Deployment) -> None:
+    """A command reaches its end also without a worker that has failed."""
+    _close(deployment, "failed" if deployment.lost else "succeeded")
+
+
 def record_failure(deployment: Deployment) -> None:
     """Adds the changes that a failed deployment has made or begun. If that fails too, its entry stays unfinished."""
     with suppress(StepFailed):
@@ -166,7 +171,7 @@ def _publish(deployment: Deployment) -> None:
 
 
 def _end(deployment: Deployment) -> None:
-    _close(deployment, "succeeded")
+    _close_at_end(deployment)
     has_planner = any(user.role == "plan" for user in deployment.settings.users)
     if has_planner and not deployment.is_limited and not deployment.data.is_watch:
         _publish(deployment)
@@ -178,7 +183,7 @@ def record_command(command: str) -> Procedure:
     def run(deployment: Deployment) -> None:
         if keys := deployment.key_store.read():
             _get_progress(deployment).entry = _build_entry(deployment, read_history(keys), command, Origin())
-            _close(deployment, "succeeded")
+            _close_at_end(deployment)
 
     return Procedure("History | Record the changes", run)
 

@@ -313,7 +313,8 @@ class Provider(ABC):
             if not self.is_running(name):
                 raise NotReady(f"machine {name} ended while it was booting; {self._describe_console(name)}")
             if attempt.is_last:
-                hint = self._describe_console(name) if is_booting else "it runs, so stop it before you start it again"
+                hung = f"it runs, so first end it with `kfs cluster stop --power-off {name}`"
+                hint = self._describe_console(name) if is_booting else hung
                 raise NotReady(
                     f"machine {name} did not respond to SSH at {access.known_name} within {timeout_s} s; {hint}"
                 )

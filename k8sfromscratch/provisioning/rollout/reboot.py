@@ -55,9 +55,27 @@ def reboot_machines(names: Sequence[str], *, has_update: bool) -> Procedure:
     def describe(deployment: Deployment) -> None:
         _note_batches(deployment, [machine for machine in deployment.active if machine.name in names or not names])
 
+    def check(machine: Machine) -> None:
+        deployment = machine.deployment
+        hold_lock(deployment)
+        chosen = _choose(deployment, names)
+        if deployment.is_dry:
+            for other in (other for other in chosen if not other.is_active):
+                deployment.report.problems[other.name] = _describe_absent([other])
+
     run = partial(_reboot_all, names=names, has_update=has_update)
-    return Procedure(
-        "Reboot | The machines", run, plan, lambda machine: hold_lock(machine.deployment), describe=describe
+    return Procedure("Reboot | The machines", run, plan, check, describe=describe)
+
+
+def _choose(deployment: Deployment, names: Sequence[str]) -> list[Machine]:
+    if unknown := {*names} - {machine.name for machine in deployment.machines}:
+        raise StepFailed(f"{REFUSED}: the cluster has no machine {min(unknown)}", code=Code.UNKNOWN_MACHINE)
+    return [machine for machine in deployment.machines if machine.name in names or not names]
+
+
+def _describe_absent(machines: Iterable[Machine]) -> str:
+    return Code.MACHINES_MISSING.mark(
+        f"{REFUSED}, because it does not reach {_join(machines)}. You can name the others"
     )
 
 
@@ -115,10 +133,7 @@ def _join(machines: Iterable[Machine], separator: str = ", ") -> str:
 
 
 def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) -> None:
-    if unknown := {*names} - {machine.name for machine in deployment.machines}:
-        raise StepFailed(f"{REFUSED}: the cluster has no machine {min(unknown)}", code=Code.UNKNOWN_MACHINE)
-    chosen = [machine for machine in deployment.machines if machine.name in names or not names]
-    master, chosen = _check(deployment, chosen)
+    master, chosen = _check(deployment, _choose(deployment, names))
     reboot = _Reboot(master, chosen, lambda machine: machine.remote.reboot(), has_update=has_update)
 
     def build_command() -> str:
@@ -148,13 +163,8 @@ def _check(deployment: Deployment, chosen: Sequence[Machine]) -> tuple[Master, l
     """
     found = diagnose(deployment, with_pods=False)
     broken = list_broken(found.findings)
-    if absent := [machine.name for machine in chosen if not machine.is_active]:
-        fail_with(
-            Code.MACHINES_MISSING.mark(
-                f"{REFUSED}, because it does not reach {', '.join(absent)}. You can name the others"
-            ),
-            found.failures,
-        )
+    if absent := [machine for machine in chosen if not machine.is_active]:
+        fail_with(_describe_absent(absent), found.failures)
     lasting = {finding.machine for finding in found.findings if finding.outlasts_restarts}
     if "nodes" in found.skipped or not deployment.active_masters or lasting & {machine.name for machine in chosen}:
         fail_with(

@@ -62,7 +62,7 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
         "renewal",
         "backup",
         "Storage | The machines share their files",
-        "Restore | The files of volumes",
+        "Storage | Restores that are pending",
         "Checks | The add-ons' pods are available",
         "checks",
     ]

@@ -1,5 +1,6 @@
 """A command continues without a worker that fails for reasons of its own, and rolls back if the change may be the cause."""
 
+from contextlib import suppress
 from functools import partial
 
 import pytest
@@ -10,6 +11,7 @@ from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET, Release
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
+from tests.support.provisioner.on_fakes.colleagues import read_history
 from tests.support.provisioner.on_fakes.fixtures import install, refuse, require_data
 from tests.support.provisioner.on_fakes.fleets import FAULTS, damage, repair, start
 from tests.support.provisioner.on_fakes.rollout import upgrade
@@ -40,6 +42,7 @@ def test_an_upgrade_continues_without_a_worker_and_the_next_one_completes_it(sit
     repair(site)
     site.apply()
     assert site.list_calls("switch") == ["worker-1 switch"]
+    assert [entry.result for entry in read_history(site)[-2:]] == ["failed", "succeeded"]
     require_data(site)
     site.run(tasks.rollback)
     require_data(site, RELEASE)
@@ -131,6 +134,15 @@ def test_a_reboot_leaves_the_last_replica_and_continues_with_the_other_workers(e
     repair(site)
     site.apply()
     site.require_applications()
+
+
+def test_the_plan_of_a_reboot_has_the_problems_that_stop_it(site: Site) -> None:
+    damage(site, "dies", "worker-2")
+    with suppress(StepFailed):
+        site.run(tasks.reboot, is_dry=True)
+    assert "does not reach worker-2" in site.deployment.report.problems["worker-2"]
+    with pytest.raises(StepFailed, match=naming(Code.UNKNOWN_MACHINE, "worker-9")):
+        site.run(partial(tasks.reboot, ["worker-9"]), is_dry=True)
 
 
 def test_a_reboot_stops_if_the_first_worker_does_not_return(site: Site) -> None:
