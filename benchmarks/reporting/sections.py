@@ -87,6 +87,14 @@ SECTIONS = {
         is_long=True,
         benchmark="day_two",
     ),
+    "small_fleets": Section(
+        "Changes of small fleets",
+        "all machines on one host; 10 and 33 Deployments of two replicas; one run",
+        "--fleet 3 10 --earlier=.cache/earlier --runs=1",
+        peer="commit 3fff7f13",
+        is_long=True,
+        benchmark="day_two",
+    ),
     "failover": Section(
         "The failure of a machine",
         "three masters, two workers; time after the fault; one run",

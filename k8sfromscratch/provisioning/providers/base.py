@@ -64,6 +64,9 @@ class Access:
             "-oBatchMode=yes",
             "-oLogLevel=ERROR",
             "-oIdentitiesOnly=yes",  # the server ends the login after six keys of the user's agent
+            # paramiko deploys a lab with this exchange too. The default of OpenSSH 9.2 needs five times as long.
+            "-oKexAlgorithms=^curve25519-sha256",
+            "-oCiphers=^aes128-gcm@openssh.com",  # most processors compute it in hardware
             f"-i{self.key}",
         ]
         as_root = command if self.user == "root" else f"sudo sh -c {shlex.quote(command)}"
