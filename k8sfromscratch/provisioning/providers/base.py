@@ -4,6 +4,7 @@ Call `prepare` once, then `ensure` for each machine, in parallel. All calls can 
 A machine is *ready* when it responds to SSH at its address with the host key from `keys`.
 """
 
+import math
 import os
 import shlex
 import socket
@@ -28,6 +29,8 @@ from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.shell import require_programs
 
+MACHINES_PER_CORE = 2
+"""A lab with more machines gets more time for each boot, because the first machines already start their pods."""
 RESPONSE_S = 6
 """Time limit for SSH on a machine that has booted earlier. The provider's `timeout_factor` multiplies it."""
 SSH_POLL_S = 0.05
@@ -308,7 +311,8 @@ class Provider(ABC):
         if is_started:
             booting.touch(0o600)
         is_booting = booting.exists()
-        timeout_s = boot_timeout_s if is_booting else RESPONSE_S * self.timeout_factor
+        crowding = math.ceil(len(self.spec.machines) / (MACHINES_PER_CORE * (os.cpu_count() or 1)))
+        timeout_s = boot_timeout_s * crowding if is_booting else RESPONSE_S * self.timeout_factor
         pause_s = SSH_POLL_S * (self.spec.timeout_factor or 1)  # a slow host needs its time for the boot
         for attempt in repeat(timeout_s, pause_s):
             if answers_ssh(access.address, access.port, self.timeout_factor):
