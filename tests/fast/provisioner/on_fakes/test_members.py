@@ -229,8 +229,8 @@ def test_a_removed_worker_returns_with_another_certificate(site: Site) -> None:
     require_data(site)
 
 
-@pytest.mark.parametrize("address", ["", "192.0.2.50"], ids=["same address", "other address"])
-def test_a_reinstalled_worker_gets_new_keys_and_the_old_ones_are_revoked(site: Site, address: str) -> None:
+@pytest.mark.parametrize(("address", "limit"), [("", ()), ("192.0.2.50", ()), ("", ("worker-1",))])
+def test_a_reinstalled_worker_gets_new_keys_and_the_old_ones_are_revoked(site: Site, address: str, limit) -> None:
     files = [site.pki_directory / f"{name}-worker-1.key" for name in ("kubelet", "kubelet-server")]
     old_keys = {file.read_text() for file in files}
     old = x509.load_pem_x509_certificate(files[0].with_suffix(".crt").read_bytes())
@@ -239,12 +239,13 @@ def test_a_reinstalled_worker_gets_new_keys_and_the_old_ones_are_revoked(site: S
     site.reinstall("worker-1")
     site.apply(is_dry=True)
     assert {file.read_text() for file in files} == old_keys
-    site.apply()
+    site.apply(limit=limit)
     assert old_keys.isdisjoint(file.read_text() for file in files) and "rotate" not in site.notes
     new = x509.load_pem_x509_certificate(files[0].with_suffix(".crt").read_bytes())
     assert (
         site.store.revoked["worker-1"].split()[1] == new.fingerprint(SHA256()).hex() != old.fingerprint(SHA256()).hex()
     )
+    assert site["master-1"].files[layout.KEYS] == format_key_set(record_changes(site.pki_directory))
     require_data(site)
 
 

@@ -93,6 +93,7 @@ def test_only_a_machine_that_boots_gets_the_time_of_a_boot(tmp_path: Path, monke
     pauses: list[float] = []
     clock = SimpleNamespace(monotonic=pauses.__len__, sleep=pauses.append)  # each pause takes a second
     monkeypatch.setattr(waiting, "time", clock)
+    monkeypatch.setattr(base.os, "cpu_count", lambda: 2)
 
     def wait(silent_s: int, *, is_started: bool) -> None:
         answers = iter([*[False] * silent_s, True])
@@ -104,3 +105,5 @@ def test_only_a_machine_that_boots_gets_the_time_of_a_boot(tmp_path: Path, monke
     wait(50, is_started=False)  # it still boots
     with pytest.raises(NotReady, match="within 6 s; it runs"):
         wait(50, is_started=False)
+    monkeypatch.setattr(base.os, "cpu_count", lambda: 1)  # for three machines
+    wait(100, is_started=True)
