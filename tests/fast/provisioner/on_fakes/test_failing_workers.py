@@ -1,6 +1,5 @@
 """A command continues without a worker that fails for reasons of its own, and rolls back if the change may be the cause."""
 
-from contextlib import suppress
 from functools import partial
 
 import pytest
@@ -138,8 +137,7 @@ def test_a_reboot_leaves_the_last_replica_and_continues_with_the_other_workers(e
 
 def test_the_plan_of_a_reboot_has_the_problems_that_stop_it(site: Site) -> None:
     damage(site, "dies", "worker-2")
-    with suppress(StepFailed):
-        site.run(tasks.reboot, is_dry=True)
+    site.run(tasks.reboot, is_dry=True)
     assert "does not reach worker-2" in site.deployment.report.problems["worker-2"]
     with pytest.raises(StepFailed, match=naming(Code.UNKNOWN_MACHINE, "worker-9")):
         site.run(partial(tasks.reboot, ["worker-9"]), is_dry=True)
