@@ -24,6 +24,7 @@ from k8sfromscratch.provisioning.preflight.checks import preflight
 from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import resize_machines
 from k8sfromscratch.provisioning.rollout.rollout import confirm_rollout, report_health, roll_out
+from k8sfromscratch.provisioning.rollout.users_network import wait_for_users_network
 from k8sfromscratch.provisioning.users.users import apply_users
 from k8sfromscratch.provisioning.volumes.moves import move_volumes
 from k8sfromscratch.provisioning.volumes.shared_storage import connect_shared_storage
@@ -102,6 +103,8 @@ def cluster(*, with_manifests: bool = True) -> None:
     procedure(remove_dead)
     if machine.is_master and with_manifests:
         procedure(apply_manifests)
+    if with_manifests:
+        procedure(wait_for_users_network)
     procedure(remove_departed)
     procedure(confirm_workloads)
     procedure(report_health)

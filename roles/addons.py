@@ -144,12 +144,14 @@ def render_addons(machine: Machine) -> dict[str, str]:
         "monitoring": _render_monitoring(machine),
         "prometheus-login": _render_monitoring_secrets(machine),
         "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
-        "kubeadm": _render_kubeadm(machine),
+        "cluster-info": _render_kubeadm(machine, "cluster-info"),
+        "kubeadm": _render_kubeadm(machine, "kubeadm"),
         "registry": _render_registry(machine),
         "registry-login": _render_registry_login(machine),
     }
     switches = {name.replace("_", "-"): is_on for name, is_on in settings.addons}
     switches |= {"kubeadm": settings.kubeadm_join, "registry": settings.registry, "registry-login": settings.registry}
+    switches["cluster-info"] = settings.kubeadm_join or settings.cni == "none"
     switches["shared"] = machine.deployment.shared_storage is not None
     return {name: text if switches.get(name, True) else build_removal(text) for name, text in texts.items()}
 
@@ -225,12 +227,12 @@ def build_removal(text: str) -> str:
     return yaml.safe_dump_all(removals)
 
 
-def _render_kubeadm(machine: Machine) -> str:
-    """Returns the objects that `kubeadm join` reads."""
+def _render_kubeadm(machine: Machine, template: str) -> str:
+    """Returns objects that a cluster of kubeadm has."""
     address = machine.data.api_address
     settings = machine.settings.dump_settings()
     return render(
-        "manifests/kubeadm.yaml.j2",
+        f"manifests/{template}.yaml.j2",
         name=machine.data.cluster_name,
         version=KUBERNETES_VERSION,
         endpoint=f"[{address}]:{API_PORT}" if ":" in address else f"{address}:{API_PORT}",
@@ -253,9 +255,14 @@ def _render_monitoring(machine: Machine) -> str:
     return "---\n".join(parts)
 
 
+def _render_scrapes(machine: Machine, *, alerts_cluster: str) -> str:
+    values = {"alerts_cluster": alerts_cluster, "has_kube_proxy": machine.settings.kube_proxy}
+    return render("prometheus.yml.j2", interval_s=SCRAPE_INTERVAL_S, **values)
+
+
 def _render_prometheus(machine: Machine) -> str:
     settings = machine.settings
-    configuration = render("prometheus.yml.j2", interval_s=SCRAPE_INTERVAL_S, alerts_cluster="")
+    configuration = _render_scrapes(machine, alerts_cluster="")
     return render(
         "manifests/monitoring.yaml.j2",
         image=machine.artifacts.image("prometheus").reference,
@@ -267,7 +274,7 @@ def _render_prometheus(machine: Machine) -> str:
 
 def _render_alerts(machine: Machine) -> str:
     settings = machine.settings
-    configuration = render("prometheus.yml.j2", interval_s=SCRAPE_INTERVAL_S, alerts_cluster=machine.data.cluster_name)
+    configuration = _render_scrapes(machine, alerts_cluster=machine.data.cluster_name)
     rules = alerts.render_rules(settings, shares_disk=machine.data.shares_disk)
     return render(
         "manifests/alerts.yaml.j2",

@@ -3,7 +3,8 @@
 The cluster's DNS must give every machine the correct answer at its Service address. This answer needs etcd, apiserver,
 controllers, scheduler, kubelets, containerd, the overlay network, kube-proxy and the DNS server.
 
-With `cni: none`, pods may be unable to start. A node must then be Ready only if a plugin has configured it.
+With `cni: none`, pods may be unable to start before the user's manifests. A node must then be Ready only if a plugin has
+configured it, and `rollout.users_network` checks the rest later.
 """
 
 from k8sfromscratch.provisioning.cluster.deployment import Machine
@@ -23,5 +24,5 @@ def checks(machine: Machine) -> None:
     """Waits until the API's address and the cluster's DNS work. Call it on all machines, after `node_ready`."""
     if address := select_checks(machine, "api-address"):
         healthy("The API answers at the address that moves", *address)
-    if dns := select_checks(machine, "dns"):
+    if machine.settings.cni == "flannel" and (dns := select_checks(machine, "dns")):
         healthy("The cluster's DNS answers by its Service address", *dns)

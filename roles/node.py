@@ -61,14 +61,14 @@ def node(machine: Machine) -> None:
     if machine.uses_balancer:
         services("apiserver-balancer", _balancer(machine))
         healthy("An apiserver is reachable", *select_checks(machine, "apiserver-balancer"))
-    parts = {"kubelet": _kubelet(machine), "kube-proxy": _proxy(machine)}
-    parts |= {"flanneld": _flannel(machine)} if machine.settings.cni == "flannel" else {}
+    builders = {"kubelet": _kubelet, "kube-proxy": _proxy, "flanneld": _flannel}
+    parts = {name: builders[name](machine) for name in machine.settings.node_services}
     is_compact = machine.settings.control_plane == "compact"
     wanted = [_combine(machine, parts)] if is_compact else [_separate(machine, *part) for part in parts.items()]
     if is_compact:
         removed_services("No separate services", "kube-proxy.service", "flanneld.service", with_rollout=True)
-    services("kubelet, kube-proxy and flannel", *wanted)
-    healthy("kubelet, kube-proxy and flannel are healthy", *select_checks(machine, "kubelet", "flanneld", "kube-proxy"))
+    services("The node's services", *wanted)
+    healthy("The node's services are healthy", *select_checks(machine, "kubelet", "flanneld", "kube-proxy"))
 
 
 def _separate(machine: Machine, name: str, part: Part) -> Service:

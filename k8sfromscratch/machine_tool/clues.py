@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.api.pods.problems import shorten
+from k8sfromscratch.machine_tool.layout import PLUGIN_CHAINS
 from k8sfromscratch.machine_tool.waiting import TIMEOUT_FACTOR
 
 COMMAND_S = 5 * TIMEOUT_FACTOR
@@ -47,7 +48,7 @@ def read(units: Sequence[str]) -> dict[str, Any]:
     rules = [*list_dropping_rules(run("nft", "--stateless", "list", "ruleset"))]
     if Path("/proc/net/ip_tables_names").exists():
         legacy = run("iptables-legacy-save").splitlines()
-        rules += [f"iptables-legacy: {line}" for line in legacy if DROPS.search(line)]
+        rules += [f"iptables-legacy: {line}" for line in legacy if DROPS.search(line) and not _is_plugins(line)]
     routes = run("ip", "route", "show")
     return {
         "errors": {unit: error for unit, error in errors.items() if error},
@@ -78,8 +79,13 @@ def list_dropping_rules(ruleset: str) -> Iterator[str]:
             table = " ".join(line.split()[1:3])
         elif line.startswith("chain "):
             chain = line.split()[1]
-        elif DROPS.search(line) and table.partition(" ")[2] not in OWN_TABLES:
+        elif DROPS.search(line) and table.partition(" ")[2] not in OWN_TABLES and not _is_plugins(chain):
             yield f"{table} {chain}: {line}"
+
+
+def _is_plugins(text: str) -> bool:
+    """`text` is a chain's name, or a rule of `iptables-save`. A plugin drops packets for NetworkPolicies."""
+    return bool(re.match(f"(-A )?({PLUGIN_CHAINS})", text))
 
 
 def list_dead_routes(routes: str) -> Iterator[tuple[str, str]]:

@@ -78,3 +78,7 @@ ETCD_PEER_PORT = 2380
 
 def build_peer_url(address: str) -> str:
     return f"https://{address}:{ETCD_PEER_PORT}"
+
+
+PLUGIN_CHAINS = r"cali-\S+|(OLD_)?CILIUM_\S+|WEAVE(-\S+)?|FLANNEL-POSTRTG"
+"""The chains of iptables that published network plugins create. Python and `grep -E` read this expression."""

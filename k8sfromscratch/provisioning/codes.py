@@ -105,6 +105,7 @@ class Code(Enum):
     ROLE_CHANGE_IN_UPGRADE = "A worker would become a master during an upgrade."
     SERVICE_UNHEALTHY = "A service has not become healthy."
     ADDONS_UNAVAILABLE = "The pods of an add-on have not become available."
+    NETWORK_UNAVAILABLE = "The user's network plugin has not made a node ready, or does not connect it to the DNS."
     CLUSTER_UNHEALTHY = "The diagnosis of the cluster has found a failure."
     EARLIER_FAILURES = "All changes are made, but the cluster still has failures that it had before them."
     ROLLED_BACK = "A deployment has failed, and has restored the earlier code and settings."
@@ -181,6 +182,7 @@ _AFTER_DIAGNOSIS = (
 REMEDIES = {
     Code.CLUSTER_UNHEALTHY: _AFTER_DIAGNOSIS,
     Code.ADDONS_UNAVAILABLE: _AFTER_DIAGNOSIS,
+    Code.NETWORK_UNAVAILABLE: "read the logs of the plugin's pods, correct its manifest, then run the command again",
     Code.EARLIER_FAILURES: _AFTER_DIAGNOSIS,
     Code.SERVICE_UNHEALTHY: "correct the problem that the causes or the log above name, then run the command again",
     Code.WORKLOADS_MISSING: "follow the advice above",

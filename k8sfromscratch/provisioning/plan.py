@@ -7,7 +7,7 @@ operations ─► `cluster.report` ─► Plan ─┬─► the last lines of `p
 import difflib
 import json
 import re
-from collections.abc import Hashable, Iterable, Iterator, Mapping
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import TypeVar
 
@@ -149,9 +149,12 @@ def describe_absent(name: str, role: str, *, exists: bool) -> Change:
     return Change(name, "create", "machine", f"and install a {role}")
 
 
-def describe_readiness(cni: str) -> str:
+NO_NETWORK = "No network plugin runs yet. After you have installed one, `kfs cluster check` tests it"
+
+
+def describe_readiness(notices: Collection[str]) -> str:
     """Returns the state of a cluster after a successful deployment, for a sentence that begins with its name."""
-    return "is installed, and its nodes wait for your network plugin until it runs" if cni == "none" else "is ready"
+    return "is installed, and its nodes wait for your network plugin" if NO_NETWORK in notices else "is ready"
 
 
 def format_change(change: Change) -> Iterator[str]:

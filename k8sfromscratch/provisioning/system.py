@@ -6,6 +6,9 @@ The preflight checks these lists, and a reset removes everything again. A role t
 
 from typing import NamedTuple
 
+from k8sfromscratch.machine_tool.layout import PLUGIN_CHAINS
+from k8sfromscratch.provisioning.model import network_plugins
+
 USERS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 REGISTRY_USER = "docker-registry"
 PROTECTED_MEMORY = "/etc/systemd/system/system.slice.d/10-k8sfromscratch.conf"
@@ -126,6 +129,10 @@ RESET = {
     "USERS": (*USERS, REGISTRY_USER),
     "SYSCTLS": (*SYSCTLS, *SYSCTLS_IPV6),
     "LINKS": LINKS,
+    "PLUGIN_CONFIGURATIONS": network_plugins.CONFIGURATIONS,
+    "PLUGIN_DEVICES": network_plugins.DEVICES,
+    "PLUGIN_CHAINS": (PLUGIN_CHAINS,),
+    "PLUGIN_PATHS": network_plugins.PATHS,
     "NFT_TABLES": ("kube-proxy", "network-policies", "flannel-ipv4", "flannel-ipv6"),
 }
 """The variables of `templates/scripts/remember.sh` and `reset.sh`."""

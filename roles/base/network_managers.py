@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.files import PUBLIC, File, render
+from k8sfromscratch.provisioning.model import network_plugins
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.facts import Files, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps, select_changed
@@ -32,9 +33,10 @@ def network_managers(machine: Machine) -> Commands:
 
 
 def _build_files(machine: Machine) -> dict[str, list[File]]:
-    matches = ",".join(f"interface-name:{device}" for device in DEVICES)
+    devices = DEVICES if machine.settings.cni == "flannel" else (*DEVICES, *network_plugins.DEVICES)
+    matches = ",".join(f"interface-name:{device}" for device in devices)
     network_manager = f"[device-k8sfromscratch]\nmatch-device={matches}\nmanaged=0\n"
-    networkd = f"[Match]\nName={' '.join(DEVICES)}\n\n[Link]\nUnmanaged=yes\n"
+    networkd = f"[Match]\nName={' '.join(devices)}\n\n[Link]\nUnmanaged=yes\n"
     nodes = [address for node in machine.deployment.machines for address in (node.address, *node.ips)]
     sources = [*map(str, machine.settings.pod_ranges), *dict.fromkeys(nodes)]
     return {

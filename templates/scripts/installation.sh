@@ -3,7 +3,7 @@
 echo "uid=$(id -u)"
 ip -o address show 2>/dev/null | awk '{ split($4, a, "/"); print "address=" a[1] }'
 (cd "$UNITS" && grep -Es "KFS_INPUTS|^ *--($FLAGS)=|^ *(kube-proxy|flanneld) " etcd.service kube-apiserver.service kubelet.service \
-    kube-proxy.service flanneld.service apiserver-balancer.service) | sed 's/^/unit=/'
+    kube-controller-manager.service kube-proxy.service flanneld.service apiserver-balancer.service) | sed 's/^/unit=/'
 [ -s "$ETCD_DATA/db/data.mdb" ] || [ -n "$(ls -A "$ETCD_DATA/wal" 2>/dev/null)" ] && echo etcd_data=yes
 [ -e "$ETCD_DATA/restore-unfinished" ] && echo restore_unfinished=yes
 [ -e "$EXTERNAL_ETCD" ] && echo external_etcd=yes

@@ -42,6 +42,13 @@ for d in /opt /opt/cni/bin; do
     until [ -d "${d:-/}" ]; do d=${d%/*}; done
     case ,$(findmnt --noheadings --output OPTIONS --target "${d:-/}" | tail -n 1), in *,noexec,*) echo "noexec=${d:-/}" ;; esac
 done
+grep -qs KFS_INPUTS "$UNITS/kubelet.service" || for d in $SHARED_MOUNTS; do
+    case $(findmnt --noheadings --output PROPAGATION --target $d 2>/dev/null | tail -n 1) in
+    shared*) ;;
+    '') echo "unshared=$d missing" ;;
+    *) echo "unshared=$d private" ;;
+    esac
+done
 # The folders are in the order of their precedence. A drop-in hides those with its name in later folders.
 set --
 seen=' ' is_before_ours=yes

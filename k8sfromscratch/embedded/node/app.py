@@ -15,7 +15,9 @@ from k8sfromscratch.embedded.parts import keep_running
 async def run(flags: NodeFlags, env: Env) -> None:
     """Runs all parts until it is canceled. Raises StartError if the kubelet cannot start."""
     # Each part reports its own failures.
-    parts = {PROXY: partial(run_proxy, flags.proxy, replace(env, failures={}))}
+    parts = {}
+    if flags.proxy is not None:
+        parts[PROXY] = partial(run_proxy, flags.proxy, replace(env, failures={}))
     if flags.flannel is not None:
         parts[FLANNEL] = partial(run_flannel, flags.flannel, replace(env, failures={}))
     tasks = [asyncio.create_task(keep_running(name, part), name=name) for name, part in parts.items()]
@@ -25,4 +27,4 @@ async def run(flags: NodeFlags, env: Env) -> None:
         # Not a TaskGroup, which would cancel them first: pods need the network until the kubelet has ended them.
         for task in tasks:
             task.cancel()
-        await asyncio.wait(tasks)
+        await asyncio.gather(*tasks, return_exceptions=True)

@@ -14,17 +14,17 @@ KUBELET, PROXY, FLANNEL = PARTS = ("kubelet", "kube-proxy", "flanneld")
 
 USAGE = """Runs the services of a node in one process.
 
-Usage: node kubelet FLAGS kube-proxy FLAGS [flanneld FLAGS]
+Usage: node kubelet FLAGS [kube-proxy FLAGS] [flanneld FLAGS]
 
 `node kubelet --help` lists the flags of the kubelet."""
 
 
 @record
 class NodeFlags:
-    """The flags of all parts. `flannel` is None if the user installs a network plugin."""
+    """The flags of all parts. `proxy` and `flannel` are None if the user's network plugin replaces them."""
 
     kubelet: KubeletFlags
-    proxy: ProxyFlags
+    proxy: ProxyFlags | None
     flannel: FlannelFlags | None
 
     @classmethod
@@ -33,6 +33,6 @@ class NodeFlags:
         words = split_parts(argv, PARTS, USAGE)
         return cls(
             parse_part(KubeletCommandLine, KUBELET, words),
-            parse_part(ProxyFlags, PROXY, words),
+            parse_part(ProxyFlags, PROXY, words) if PROXY in words else None,
             parse_part(FlannelFlags, FLANNEL, words) if FLANNEL in words else None,
         )

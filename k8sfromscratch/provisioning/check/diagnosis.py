@@ -18,7 +18,9 @@ from k8sfromscratch.provisioning.check.decisions.addons import judge_addons, jud
 from k8sfromscratch.provisioning.check.decisions.applications import judge_applications, judge_workloads
 from k8sfromscratch.provisioning.check.decisions.clues import add_clues, needs_clues
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
+from k8sfromscratch.provisioning.check.decisions.network_plugin import judge_plugin
 from k8sfromscratch.provisioning.check.decisions.objects import describe_missing_volume, judge_disrupted, judge_objects
+from k8sfromscratch.provisioning.check.decisions.pod_network import Network
 from k8sfromscratch.provisioning.check.decisions.pod_test_plan import list_skipped_addons, plan_pod_test
 from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test, list_unjudged_topics
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
@@ -41,6 +43,7 @@ from k8sfromscratch.provisioning.model.decisions.findings import (
 )
 from k8sfromscratch.provisioning.model.decisions.local_volumes import LocalVolume, list_claimed_volumes
 from k8sfromscratch.provisioning.model.decisions.observations import ApplicationObjects, Clues, Observed
+from k8sfromscratch.provisioning.model.network_plugins import find_plugin
 from k8sfromscratch.provisioning.preflight.checks import build_requirements
 from k8sfromscratch.provisioning.preflight.requirements import review_node
 
@@ -98,6 +101,8 @@ class _Inquiry:
         addons = build_addon_pods(objects, [machine.name for machine in examined])
         now_s = self._deployment.clock.now().timestamp()
         findings = self._findings
+        if master.settings.cni == "none":
+            findings += judge_plugin(objects, list_broken(findings))
         findings += judge_objects(objects, addons, list_broken(findings))
         findings += judge_writers(objects["heavy_writers"], now_s)
         findings += judge_applications(applications)
@@ -158,8 +163,7 @@ class _Inquiry:
         plan = plan_pod_test(observed, nodes, unused, settings.cluster_domain, has_scheduler=has_scheduler)
         result = master.remote.test_pods(plan)
         setting = Setting(
-            _name_traffic(master),
-            has_flannel=master.settings.cni == "flannel",
+            Network(_name_traffic(master, objects), master.settings.cni == "flannel", settings.kube_proxy),
             dns_address=master.data.dns_address,
             edited=objects["edited"],
             applications=applications,
@@ -270,8 +274,12 @@ def build_addon_pods(found: Mapping[str, Any], deployed: Collection[str]) -> Add
     return AddonPods(workloads, found["pods"], found["persistentvolumeclaims"], found["nodes"], deployed)
 
 
-def _name_traffic(master: Machine) -> str:
+def _name_traffic(master: Machine, objects: Mapping[str, Any]) -> str:
     settings = master.settings
+    if settings.cni == "none" and (
+        plugin := find_plugin([found["metadata"]["name"] for found in objects["daemonsets"]])
+    ):
+        return plugin.traffic
     if settings.cni != "flannel" or settings.backend == "host-gw" or settings.direct_routing:
         return "the pods' traffic"
     name = f"{settings.backend}_port"

@@ -31,7 +31,6 @@ def select_checks(machine: Machine, *names: str) -> list[Check]:
 def list_checks(machine: Machine) -> dict[str, Check]:
     """Returns the check of each component by its name, and those named `node` and `dns`. Raises StepFailed."""
     settings = machine.settings
-    data = machine.data
     is_compact = settings.control_plane == "compact"
     has_flannel = settings.cni == "flannel"
     checks = _list_masters_checks(machine) if machine.is_master else {}
@@ -44,14 +43,26 @@ def list_checks(machine: Machine) -> dict[str, Check]:
     if machine.uses_balancer:
         checks["apiserver-balancer"] = http_check("apiserver-balancer", "http://127.0.0.1:10246/healthz")
     for name, page in NODE_PAGES.items():
-        if has_flannel or name != "flanneld":
+        if name in settings.node_services:
             checks[name] = http_check("kubelet" if is_compact else name, f"http://127.0.0.1:{page}", timeout_s=NODE_S)
-    plugins = () if has_flannel else ("/etc/cni/net.d",)
-    checks["node"] = Check("kubelet.service", shlex.join(("node", machine.name, *plugins)), CLUSTER_S)
-    if has_flannel and settings.addons.dns:
-        query = ("dns", data.dns_address, f"kubernetes.default.svc.{settings.cluster_domain}", data.api_service_address)
-        checks["dns"] = Check(checks["kube-proxy"].unit, shlex.join(query), CLUSTER_S)
+    checks["node"] = build_ready_check(machine, "" if has_flannel else "/etc/cni/net.d")
+    if settings.addons.dns and (has_flannel or machine.installation.has_joined):
+        checks["dns"] = build_dns_check(machine)
     return checks
+
+
+def build_ready_check(machine: Machine, networks: str = "") -> Check:
+    """Returns the check that the node is Ready. It need not be while the directory `networks` has no configuration."""
+    return Check("kubelet.service", shlex.join(filter(None, ("node", machine.name, networks))), CLUSTER_S)
+
+
+def build_dns_check(machine: Machine) -> Check:
+    """Returns the check that the machine reaches the cluster's DNS at its Service address."""
+    settings = machine.settings
+    data = machine.data
+    query = ("dns", data.dns_address, f"kubernetes.default.svc.{settings.cluster_domain}", data.api_service_address)
+    has_own_proxy = settings.kube_proxy and settings.control_plane != "compact"
+    return Check("kube-proxy.service" if has_own_proxy else "kubelet.service", shlex.join(query), CLUSTER_S)
 
 
 def _list_masters_checks(machine: Machine) -> dict[str, Check]:

@@ -51,7 +51,7 @@ def run(arguments: argparse.Namespace) -> int:
     elif status == selection.NOT_CONFIRMED:
         print(f"The other changes are applied. `{_build_command(arguments, '--prune')}` removes the rest.")
     elif status == 0:
-        print(cluster.outcome.describe_success(cluster.name, cluster.spec.cni, cluster.kubeconfig))
+        print(cluster.outcome.describe_success(cluster.name, cluster.kubeconfig))
     return status
 
 

@@ -5,7 +5,7 @@ an earlier release could lack. `preflight.guards` decides whether a deployment w
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -104,7 +104,7 @@ class Installation:
     keys: Mapping[str, str] = field(default_factory=dict)
     """Fingerprints, by the name of the file on the control host (`model.fingerprints`)."""
     settings: Mapping[str, str] = field(default_factory=dict)
-    """`cni`, and those of `SETTINGS` that the machine's components use."""
+    """`cni`, `kube_proxy`, and those of `SETTINGS` that the machine's components use."""
     node_name: str = ""
     node_ips: frozenset[str] = frozenset()
     has_joined: bool = False
@@ -167,6 +167,21 @@ def _parse_units(lines: Sequence[str]) -> tuple[set[str], dict[tuple[str, str], 
     return units, flags
 
 
+def _read_settings(units: Collection[str], flags: Mapping[tuple[str, str], str]) -> dict[str, str]:
+    settings = {name: flags.get((unit, flag), usual) for name, (unit, flag, usual) in SETTINGS.items() if unit in units}
+    if "kubelet" in units:
+        settings["cni"] = "flannel" if "flanneld" in units else "none"
+    if "kube-proxy" in units:  # a deployment can add it, but not remove it
+        settings["kube_proxy"] = "true"
+    for unit in (
+        "kube-controller-manager",
+        "kube-apiserver",
+    ):  # the second one has all parts of `control_plane: single`
+        if ranges := flags.get((unit, "cluster-cidr")):
+            settings.setdefault("pod_cidr", ranges)
+    return settings
+
+
 def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Installation:
     """Converts the script's output and the result of `machine_tool.facts.read`, which is empty without our Python."""
     values = group_lines(lines)
@@ -177,23 +192,20 @@ def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Instal
         for name, pem in (line.split(" ", 1) for line in values.get("certificate", ()))
     }
     ips = [flags.get(("flanneld", flag), "") for flag in ("public-ip", "public-ipv6")]
-    plugin = {}
-    if "kubelet" in units:
-        plugin["cni"] = "flannel" if "flanneld" in units else "none"
-    if plugin == {"cni": "none"}:
+    if "kubelet" in units and "flanneld" not in units:
         ips = flags.get(("kubelet", "node-ip"), "").split(",")
-    settings = {name: flags.get((unit, flag), usual) for name, (unit, flag, usual) in SETTINGS.items() if unit in units}
+    # The user's `kubelet_flags` can override the kubelet's name, so it counts last.
+    names = (("flanneld", "node-name"), ("kube-proxy", "hostname-override"), ("kubelet", "hostname-override"))
     return Installation(
         uid=int(values["uid"][0]),
         addresses=(*values.get("address", ()), *(address for address, _ in parse_tables(values).addresses)),
         # A file that contains no certificate is damaged, and the deployment repairs it.
         keys={name: fingerprint for name, fingerprint in authorities.items() if fingerprint}
         | {name: fingerprint for name, fingerprint, _ in map(str.split, values.get("key", ()))},
-        settings=settings | plugin,
-        # The kubelet has the same values, but the user's `kubelet_flags` can override them.
-        node_name=flags.get(("flanneld", "node-name")) or flags.get(("kube-proxy", "hostname-override"), ""),
+        settings=_read_settings(units, flags),
+        node_name=next((flags[name] for name in names if name in flags), ""),
         node_ips=frozenset(filter(None, ips)),
-        has_joined=bool(plugin) and ("overlay" if "flanneld" in units else "network") in values,
+        has_joined="kubelet" in units and ("overlay" if "flanneld" in units else "network") in values,
         has_etcd_data="etcd_data" in values and not etcd.get("is_blank"),
         is_etcd_started="etcd_started" in values,
         etcd_quota_bytes=int(flags.get(("etcd", "quota-backend-bytes"), 0)) or QUOTA_BYTES,

@@ -83,6 +83,8 @@ class MachineFacts:
     routes: tuple[tuple[str, str], ...] = ()
     """(range, device)"""
     directories: tuple[Directory, ...] = ()
+    unshared_mounts: Mapping[str, str] = field(default_factory=dict)
+    """The directories in which a network plugin could mount nothing for the machine → `missing` or `private`."""
     unit_overrides: tuple[str, ...] = ()
     """The paths of the drop-ins that change whether or how a service starts, and of the units that would hide ours."""
     dropping_chains: tuple[str, ...] = ()
@@ -176,6 +178,7 @@ def parse_facts(lines: Iterable[str]) -> MachineFacts:
         routes=(*pairs("route"), *tables.routes),
         disabled_modules=tuple(values.get("disabled_module", ())),
         directories=tuple(_parse_directories(values)),
+        unshared_mounts=dict(pairs("unshared")),
         unit_overrides=tuple(values.get("unit_override", ())),
         dropping_chains=tuple(values.get("drops_forwarded", ())),
         has_legacy_drop=get_value("legacy_drops_forwarded") == "yes",

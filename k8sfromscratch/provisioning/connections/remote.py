@@ -46,7 +46,7 @@ from k8sfromscratch.provisioning.connections.shell import (
 )
 from k8sfromscratch.provisioning.connections.volume_calls import CHUNK_MIB, VolumeCalls
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
-from k8sfromscratch.provisioning.model import fingerprints
+from k8sfromscratch.provisioning.model import fingerprints, network_plugins
 
 LOCK_FILE = "/run/k8sfromscratch.lock"
 LOCK_WAIT_S = 2
@@ -91,7 +91,12 @@ def build_health_test(checks: Sequence[Check], timeout_factor: float) -> str:
 
 
 def _build_facts_script(modules: Sequence[str]) -> str:
-    script = build_script("machine_facts", MODULES=" ".join(modules), DIRECTORIES=" ".join(system.DIRECTORIES))
+    script = build_script(
+        "machine_facts",
+        MODULES=" ".join(modules),
+        DIRECTORIES=" ".join(system.DIRECTORIES),
+        SHARED_MOUNTS=" ".join(network_plugins.SHARED_MOUNTS),
+    )
     return f"{script}{PRINT_TABLES}; true"
 
 

@@ -18,7 +18,8 @@ from k8sfromscratch.provisioning.plan import CLUSTER, Change, hide_secrets
 
 
 @contextmanager
-def _converting_errors() -> Iterator[None]:
+def converting_errors() -> Iterator[None]:
+    """Turns the errors of files, programs and the API into StepFailed."""
     try:
         yield
     except (ProvisioningError, ApiFailure, OSError) as error:
@@ -41,7 +42,7 @@ def list_sources(deployment: Deployment) -> list[Source]:
     return deployment.remember(list_sources, lambda: list(map(locate, deployment.settings.manifests)))
 
 
-@_converting_errors()
+@converting_errors()
 def _check(master: Machine) -> None:
     """An invalid file or a missing program ends the deployment before it changes a machine."""
     if master is master.deployment.leading_master:
@@ -61,7 +62,7 @@ def _has_record(master: Master) -> bool:
         return False  # the earlier steps of a real run have waited for the apiserver
 
 
-@_converting_errors()
+@converting_errors()
 def _plan(master: Machine) -> list[Change]:
     """Also reports the deletions that need `prune`. A cluster without manifests needs no connection from this host."""
     deployment = master.deployment
@@ -100,7 +101,7 @@ def _report_kept(deployment: Deployment, change: steps.Change) -> None:
         deployment.report.notify(notice)
 
 
-@_converting_errors()
+@converting_errors()
 def _run(deployment: Deployment) -> None:
     with connect(deployment.leading_master) as kubeconfig:
         cluster = steps.Manifests(kubeconfig, list_sources(deployment))

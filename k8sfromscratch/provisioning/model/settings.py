@@ -166,6 +166,10 @@ class ClusterSettings(ComponentFlags):
     cni: Literal["flannel", "none"] = Field(
         "flannel", description="network plugin; with none, you install one; it cannot change while the cluster runs"
     )
+    kube_proxy: bool = Field(
+        True,
+        description="false leaves Services to your network plugin, such as Cilium; it needs `cni: none` and a new cluster",
+    )
     manifests: Sources = Field([], description="your own manifests, kustomizations and Helm charts, applied in order")
     users: Users = Field(
         [], description="people and CI jobs: `name`, `role` (admin, edit, view or plan), `namespaces` and `has_keys`"
@@ -319,6 +323,22 @@ class ClusterSettings(ComponentFlags):
             raise ValueError("apiserver_flags: --workers needs control_plane: separate")
         return self
 
+    @model_validator(mode="after")
+    def _check_kube_proxy(self) -> Self:
+        if self.kube_proxy:
+            return self
+        if self.cni == "flannel":
+            raise ValueError("kube_proxy: false needs `cni: none` and a network plugin that implements Services")
+        if self.load_balancer_ranges:
+            raise ValueError(
+                "load_balancer_addresses: our kube-proxy announces these addresses. With `kube_proxy: false`, give them"
+                " to the load balancer of your network plugin instead"
+            )
+        for place in (self, *self.nodes.values()):
+            if place.kube_proxy_flags or "kube-proxy" in place.programs:
+                raise ValueError("kube_proxy is false: remove kube_proxy_flags, and kube-proxy from programs")
+        return self
+
     def select_backups(self, *, is_lab: bool) -> Backups | None:
         """Returns None if the cluster has no scheduled backups."""
         setting = self.backups or Backups(enabled=not is_lab)
@@ -360,6 +380,12 @@ class ClusterSettings(ComponentFlags):
             mask_size = NODE_MASK_SIZES[network.version]
             if 2.0 ** (mask_size - network.prefixlen) < nodes:
                 raise ValueError(f"{name} {network} is too small: each of the {nodes} nodes needs a /{mask_size}")
+
+    @property
+    def node_services(self) -> list[str]:
+        """The names of the services that each node runs, separately or in one process."""
+        switches = {"kubelet": True, "kube-proxy": self.kube_proxy, "flanneld": self.cni == "flannel"}
+        return [name for name, is_on in switches.items() if is_on]
 
     @property
     def has_prometheus(self) -> bool:

@@ -139,7 +139,7 @@ class Session(BaseStateCallback):
             for line in ("--> Plan:", *self._build_plan().format_lines()):
                 logger.info(line)
         if self.names_kubeconfig and not deployment.is_dry and data.admin_kubeconfig.exists() and self._has_succeeded():
-            readiness = describe_readiness(deployment.settings.cni)
+            readiness = describe_readiness(deployment.report.notes)
             logger.info(
                 f"--> The cluster {readiness}. Use it with: kubectl --kubeconfig {data.admin_kubeconfig} get nodes"
             )

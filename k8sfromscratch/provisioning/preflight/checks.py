@@ -147,6 +147,7 @@ def build_requirements(machine: Machine, *, has_fixed_ranges: bool) -> Requireme
         has_users_plugin=machine.facts.deployed and settings.cni != "flannel",
         has_fixed_ranges=has_fixed_ranges,
         has_flannel=settings.cni == "flannel",
+        has_kube_proxy=settings.kube_proxy,
         runtime=settings.runtime,
         containerd_program=settings.containerd_program,
         has_registries=bool(settings.registry or settings.registries),

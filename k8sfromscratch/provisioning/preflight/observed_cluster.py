@@ -299,7 +299,7 @@ def _read_control_host(deployment: Deployment) -> ControlHost:
     return ControlHost(
         str(data.pki_directory),
         store.read_fingerprints(),
-        settings | {"dns_address": data.dns_address},
+        settings | {"dns_address": data.dns_address, "kube_proxy": str(settings["kube_proxy"]).lower()},
         masters,
         nodes,
         data.admin_kubeconfig.exists(),

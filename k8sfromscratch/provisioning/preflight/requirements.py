@@ -27,6 +27,7 @@ from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
 from k8sfromscratch.provisioning.model.decisions.routes import is_default_route
 from k8sfromscratch.provisioning.model.decisions.tolerances import FREE_MIN_MB, measure_clock_offset_s
 from k8sfromscratch.provisioning.model.ip_families import NODE_MASK_SIZES
+from k8sfromscratch.provisioning.model.network_plugins import Plugin
 from k8sfromscratch.provisioning.preflight import places
 from k8sfromscratch.provisioning.system import FIREWALLD, FLANNEL_CONFIGURATION, MASTER_UNITS, NODE_UNITS
 
@@ -96,6 +97,7 @@ class Requirements:
     has_fixed_ranges: bool = False
     """True if the cluster exists, so that the user cannot choose other ranges."""
     has_flannel: bool = True
+    has_kube_proxy: bool = True
     runtime: str = "containerd"
     containerd_program: str = "bundled"
     has_registries: bool = False
@@ -128,6 +130,19 @@ def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, ask
         *(problem for rule in rules for problem in rule(facts, requirements)),
         *_check_clock(facts, asked_s),
     ]
+
+
+def find_plugin_problems(facts: MachineFacts, plugin: Plugin) -> list[str]:
+    """Returns what would keep the user's network plugin from starting on a new machine."""
+    problems = [*_check_ports(facts, {port: f"{plugin.title} ({use})" for port, use in plugin.ports.items()})]
+    remedies = {
+        "missing": "which the machine lacks: use a kernel with BPF, or a container that has this directory",
+        "private": "but its mount is not shared: run `mount --make-rshared /`, also at each boot",
+    }
+    for path in plugin.shared_mounts:
+        if state := facts.unshared_mounts.get(path):
+            problems.append(Code.KERNEL_FEATURE_MISSING.mark(f"{plugin.title} mounts below {path}, {remedies[state]}"))
+    return problems
 
 
 def review_node(facts: MachineFacts, requirements: Requirements) -> Review:
@@ -289,6 +304,11 @@ def _check_network(facts: MachineFacts, requirements: Requirements) -> Iterable[
     ports = {port: component for group in requirements.groups for port, component in PORTS.get(group, {}).items()}
     if "external etcd" in requirements.groups:  # it may run on the masters
         ports = {port: component for port, component in ports.items() if not component.startswith("etcd")}
+    unused = {"flannel": not requirements.has_flannel, "kube-proxy": not requirements.has_kube_proxy}
+    yield from _check_ports(facts, {port: use for port, use in ports.items() if not unused.get(use.partition("'")[0])})
+
+
+def _check_ports(facts: MachineFacts, ports: Mapping[int, str]) -> Iterable[str]:
     for port, component in sorted(ports.items()):
         if port in facts.ports:
             yield Code.PORT_IN_USE.mark(

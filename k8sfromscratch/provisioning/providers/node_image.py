@@ -47,6 +47,13 @@ mount -o remount,rw,bind /sys/fs/cgroup
 for mount in $(awk '$3 ~ /^cgroup/ && $4 ~ /^ro/ { print $2 }' /proc/self/mounts); do
     mount -o remount,rw,bind "$mount"
 done
+# nspawn builds /sys from a few directories. Cilium and Calico need this one, too.
+if [ ! -d /sys/fs/bpf ] && grep -qw bpf /proc/filesystems; then
+    mount -o remount,rw /sys
+    mkdir /sys/fs/bpf
+    mount -o remount,ro /sys
+    mount -t bpf bpf /sys/fs/bpf
+fi
 """,
     "/etc/systemd/system/lab-writable-cgroups.service": """[Unit]
 Description=Make the cgroup hierarchies writable

@@ -132,6 +132,8 @@ class ClusterSpec(MachineSettings):
         """Addresses of Services of type LoadBalancer, in the format of `check_ranges`."""
         if self.load_balancer_addresses != "auto":
             return self.load_balancer_addresses
+        if not self.kube_proxy:
+            return ""
         first, last = (self.machine_cidr.network_address + number for number in BALANCER_ADDRESSES)
         pools = f"{first}-{last}", f"{self.map_to_ipv6(first)}-{self.map_to_ipv6(last)}"
         return ",".join(select_versions(self.ip_families, *pools))

@@ -21,7 +21,7 @@ MOVES_MAX = 2
 
 
 def _find_master(deployment: Deployment) -> Master | None:
-    """Returns None if nothing can be checked. With `cni: none`, pods may be unable to start."""
+    """Returns None if nothing can be checked yet. With `cni: none`, `users_network` does it after the manifests."""
     return next(iter(deployment.active_masters), None) if deployment.settings.cni == "flannel" else None
 
 
@@ -47,18 +47,27 @@ def _describe_moves(workloads: Iterable[str]) -> list[Change]:
 
 
 def _plan(machine: Machine) -> Iterator[Change]:
-    """A real run knows its moves only afterwards."""
     master = _find_master(machine.deployment)
-    if machine.deployment.is_dry and master is not None and machine is master:
+    if master is not None and machine is master:
+        yield from plan_moves(master)
+
+
+def plan_moves(master: Master) -> Iterator[Change]:
+    """A real run knows its moves only afterwards."""
+    if master.deployment.is_dry:
         with suppress(StepFailed):  # the role `addons` announces that the apiserver does not respond
             yield from _describe_moves(describe(workload) for workload, _ in _read(master).list_crowded())
 
 
 def settle(deployment: Deployment) -> None:
+    """Waits for the pods if the cluster has our network. Raises StepFailed."""
+    if master := _find_master(deployment):
+        wait_for_pods(master)
+
+
+def wait_for_pods(master: Master) -> None:
     """Waits until the pods are in place. Raises StepFailed."""
-    master = _find_master(deployment)
-    if master is None:
-        return
+    deployment = master.deployment
     within_s = WAIT_S * master.data.timeout_factor
     moves: Counter[str] = Counter()
     for attempt in deployment.clock.repeat(within_s, POLL_S * master.data.timeout_factor):

@@ -60,11 +60,11 @@ class Outcome:
     applied: Plan = field(default_factory=Plan)
     """The changes in the terms of a plan. `changes` has pyinfra's operations."""
 
-    def describe_success(self, name: str, cni: str, kubeconfig: Path) -> str:
+    def describe_success(self, name: str, kubeconfig: Path) -> str:
         """Returns the last lines of a deployment: its changes, the cluster's state and version, and the next command."""
         result = f"Deployed version {__version__} in {self.took_s:.1f} s ({self.applied.describe_count()})."
         advice = "Use it with" if shutil.which("kubectl") else f"Install kubectl ({GUIDES['kubectl']}), and run"
-        state = f"The cluster {name} {describe_readiness(cni)}. {advice}:\n"
+        state = f"The cluster {name} {describe_readiness(self.notices)}. {advice}:\n"
         commands = "".join(f"    {command}\n" for command in _list_first_commands(name, kubeconfig))
         return "\n".join((result, *self.applied.summarize(), state, commands))
 

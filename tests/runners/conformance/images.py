@@ -2,8 +2,9 @@
 
 import json
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from k8sfromscratch.provisioning.artifacts import images, oci
@@ -18,11 +19,13 @@ SIDECARS = (
 )
 """These are static, and alone in their images."""
 SERVERS = ("hostpathplugin", "regression-issue-74839", "sample-apiserver")
-PROGRAMS = ("agnhost", "coredns", "nfs-provisioner", "nnp", *SERVERS, *SIDECARS)
+CONSUMERS = {"consumer": "resource-consumer", "consume-cpu/consume-cpu": "consume-cpu"}
+"""The programs that cause load for autoscalers, by their paths in the image."""
+PROGRAMS = ("agnhost", "coredns", "nfs-provisioner", "nnp", *CONSUMERS.values(), *SERVERS, *SIDECARS)
 PACKAGES = (
     *("base-files", "bash", "bind9-dnsutils", "conntrack", "coreutils", "curl", "e2fsprogs", "etcd-server", "grep"),
     *("hostname", "iproute2", "iptables", "libc-bin", "mount", "netbase", "netcat-openbsd", "nginx", "procps", "sed"),
-    "util-linux",
+    *("stress", "util-linux"),
 )
 PATH = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
 LINKS = {
@@ -60,23 +63,22 @@ def build_images(programs: Path, directory: Path) -> dict[str, Image]:
     def add_layer(name: str, build: Callable[[], Tree]) -> oci.Layer:
         return oci.ensure_layer(directory / f"{name}.tar.gz", build)
 
-    def add_program(path: str, mode: int = 0o755) -> oci.Layer:
-        name = Path(path).name
-        return add_layer(name, lambda: _build_tree({path: make_file((programs / name).read_bytes(), mode)}))
-
+    add_program = partial(_add_program, programs, directory)
     base = add_layer("base", _build_base)
     busybox = add_layer("busybox", _build_busybox)
     pause = Image((add_layer("pause", lambda: _build_own("pause")),), oci.ImageConfig(["/pause"], user="65535:65535"))
     files = add_layer("agnhost-files", lambda: _build_agnhost_files(pause))
     agnhost = (base, add_program("agnhost"), add_program("coredns"), files)
+    consumers = [add_program(path, name=name) for path, name in CONSUMERS.items()]
     shell = oci.ImageConfig(cmd=["sh"], env=PATH)
     found = {
         "pause": pause,
         "busybox": Image((busybox,), shell),
         "nonroot": Image((base,), replace(shell, user="1234")),
-        "nonewprivs": Image((base, add_program("usr/local/bin/nnp", 0o4755)), replace(shell, cmd=["nnp"])),
+        "nonewprivs": Image((base, add_program("usr/local/bin/nnp", mode=0o4755)), replace(shell, cmd=["nnp"])),
         "nginx": Image((base,), replace(shell, cmd=["nginx"])),
         "agnhost": Image(agnhost, oci.ImageConfig(["/agnhost"], ["pause"], PATH)),
+        "resource-consumer": Image((base, *consumers), oci.ImageConfig(["/consumer"], env=PATH)),
         "nfs": Image((add_layer("nfs", nfs.build_server),), oci.ImageConfig([f"/{nfs.SCRIPT}"], env=PATH)),
         "nfs-provisioner": Image(
             (add_layer("ganesha", nfs.build_ganesha), add_program("nfs-provisioner")),
@@ -87,12 +89,23 @@ def build_images(programs: Path, directory: Path) -> dict[str, Image]:
         found[name] = Image((base,), shell)
     for name in SERVERS:
         found[name] = Image((base, add_program(name)), oci.ImageConfig([f"/{name}"], env=PATH))
-    for name in SIDECARS:
-        found[name] = Image((add_program(name),), oci.ImageConfig([f"/{name}"]))
+    found |= build_single_images(programs, directory, SIDECARS)
     for name in ("kitten", "nautilus"):
         pages = oci.ensure_layer(directory / f"{name}.tar.gz", _bind_pages(name))
         found[name] = Image((*agnhost, pages), oci.ImageConfig(["/agnhost"], ["test-webserver"], PATH))
     return found
+
+
+def build_single_images(programs: Path, directory: Path, names: Iterable[str]) -> dict[str, Image]:
+    """Returns images that contain only the static program of their name."""
+    return {name: Image((_add_program(programs, directory, name),), oci.ImageConfig([f"/{name}"])) for name in names}
+
+
+def _add_program(programs: Path, directory: Path, path: str, *, name: str = "", mode: int = 0o755) -> oci.Layer:
+    file = programs / (name or Path(path).name)
+    return oci.ensure_layer(
+        directory / f"{file.name}.tar.gz", lambda: _build_tree({path: make_file(file.read_bytes(), mode)})
+    )
 
 
 def _build_tree(entries: Mapping[str, Entry]) -> Tree:

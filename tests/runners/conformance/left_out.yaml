@@ -8,8 +8,43 @@
   - (In-tree|CSI) Volumes .*\[Driver
 "They need a feature gate that is not stable yet.":
   - \[(Alpha|Beta)\]
-"They need a cluster that was prepared for a feature.":
-  - '\[Feature:(?!VolumeSnapshotDataSource)'
+"They need a kernel with SCTP, which the lab's host lacks.":
+  - Feature:SCTPConnectivity
+"They need nodes with Windows.":
+  - Feature:Windows
+  - Microsoft-Windows-Security-SPP
+"They need nodes that enforce SELinux, which the preflight refuses.":
+  - Feature:SELinux
+"They need a storage driver with VolumeAttributesClasses, XFS, group snapshots or metadata of snapshots. Ours have none.":
+  - ^External.*Feature:(VolumeAttributesClass|VolumeSourceXFS|volumegroupsnapshot|snapshotmetadata)
+"They need the cluster autoscaler of a cloud.":
+  - Feature:Cluster(SizeAutoscaling|ScaleUpBypassScheduler)
+"They need the add-on kube-dns-autoscaler, which we do not install.":
+  - Feature:KubeDNSAutoscaler
+"They need the add-on node-problem-detector, which we do not install.":
+  - Feature:NodeProblemDetector
+"They need NVIDIA's devices.":
+  - Feature:GPUDevicePlugin
+"They need a cloud's disks.":
+  - Feature:StorageProvider
+"They upgrade the cluster with the scripts of Google Compute Engine.":
+  - Feature:(StatefulUpgrade|BoundServiceAccountTokenVolume|KubeProxyDaemonSetMigration)
+"They need the images of CockroachDB, MySQL and ZooKeeper.":
+  - Feature:StatefulSet\]
+"They need the internet.":
+  - Feature:Networking-(IPv4|IPv6|DNS)
+"They measure speed or memory on a large cluster. Speed belongs in the benchmarks.":
+  - Feature:(Networking-Performance|PerformanceDNS|(Regular|Experimental)ResourceUsageTracking)
+"It needs kube-proxy's mode iptables.":
+  - Feature:KubeProxyNFAcct
+"It needs the API internal.apiserver.k8s.io, which is alpha.":
+  - Feature:StorageVersionAPI
+"It needs a credential provider on the nodes, which upstream builds for its own test clusters.":
+  - Feature:KubeletCredentialProviders
+"It needs a cluster of kind.":
+  - Feature:Kind\]
+"It needs volumes of the type gitRepo, which upstream has turned off.":
+  - Feature:OffByDefault
 "They stop or restart nodes and components over SSH, or upstream marks them as flaky.":
   - \[(Disruptive|Flaky)\]
 "They need SSH from the suite to the nodes.":
@@ -31,5 +66,6 @@
   - any volume data source
 "It needs a name server on the internet.":
   - Forward PTR lookup
-"It needs a runtime handler with the name `test-handler` on the nodes.":
+"They need a runtime handler with the name `test-handler` on the nodes.":
+  - RuntimeClass with a configured handler
   - RuntimeClass with scheduling with taints

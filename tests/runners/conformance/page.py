@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.runners.conformance import nfs
+from tests.runners.conformance import gateway_api, nfs, selection
 from tests.runners.conformance.suite import CONFORMANCE, DONE, Reasons, Result, find_reason
 
 PAGE = ROOT / "docs" / "conformance.md"
@@ -15,6 +15,13 @@ REQUIRED = "Conformance specs"
 FURTHER = "Further specs"
 SECTIONS: Reasons = {
     REQUIRED: [re.escape(CONFORMANCE)],
+    "Gateway API": [re.escape(gateway_api.TAG)],
+    "Specs of NetworkPolicies": [selection.POLICIES],
+    "Specs of load balancers": [r"\[Feature:LoadBalancer\]"],
+    "Specs of dual stack": [selection.DUAL_STACK],
+    "Specs of autoscaling": [r"\[sig-autoscaling\]"],
+    "Specs of dynamic resource allocation": [r"\[Feature:DynamicResourceAllocation\]"],
+    "Specs of other features": [r"^\[sig-(?!storage).*\[Feature:"],
     "Specs for the class `shared`": [r"\[Driver: shared\]"],
     "Specs with upstream's CSI sidecars": ["CSI Mock", "MutableCSINodeAllocatableCount", "Volume metrics"],
     "Specs with NFS": [nfs.SPECS],
@@ -35,6 +42,8 @@ class Run:
     """Oldest first."""
     left_out: Reasons
     failing: Reasons
+    plugin: str = ""
+    """The title of the user's network plugin. All specs then belong to its section."""
 
 
 Attempts = Mapping[str, Sequence[Result]]
@@ -54,7 +63,7 @@ def update_appendix(text: str, run: Run) -> str:
 def _replace_sections(text: str, run: Run, build: Callable[[Run, Attempts, Mapping[str, str]], str]) -> str:
     sections = defaultdict[str, list[str]](list)
     for name in run.specs:
-        sections[find_reason(name, SECTIONS)].append(name)
+        sections[f"Specs with {run.plugin}" if run.plugin else find_reason(name, SECTIONS)].append(name)
     excluded = {name: why for name in run.specs if CONFORMANCE not in name and (why := find_reason(name, run.left_out))}
     attempts = defaultdict[str, list[Result]](list)
     for result in run.results:

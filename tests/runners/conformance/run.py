@@ -20,11 +20,12 @@ from pathlib import Path
 import yaml
 
 from k8sfromscratch import __version__
+from k8sfromscratch.components.ingress.decisions.gateways.definitions import BUNDLE
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
-from tests.runners.conformance import images, mirror, nfs, page, snapshot_controller, suite
+from tests.runners.conformance import gateway_api, images, mirror, page, selection, snapshot_controller, suite
 from tests.runners.conformance.batches import RESULTS, Runner
 from tests.runners.conformance.program import Program
 from tests.runners.conformance.suite import Result
@@ -64,10 +65,14 @@ def parse_arguments(argv: Sequence[str]) -> tuple[argparse.Namespace, list[str]]
     parser.add_argument("--jobs", type=int, default=10, help="specs at a time, except serial ones (default: 10)")
     parser.add_argument("--limit-s", type=float, default=3600.0, help="time limit of a process (default: 3600)")
     parser.add_argument("--only", default="", metavar="REGEX", help="run only specs whose name contains this")
+    parser.add_argument(
+        "--gateway-api", action="store_true", help=f"run that suite instead, with {', '.join(gateway_api.PROGRAMS)}"
+    )
     parser.add_argument("--once", action="store_true", help="do not repeat the specs that fail")
     parser.add_argument("--directory", type=Path, help="for the results (default: .conformance/COMMIT)")
     chosen, more = parser.parse_known_args(argv)
-    if missing := [name for name in PROGRAMS if not os.access(chosen.folder / name, os.X_OK)]:
+    needed = gateway_api.PROGRAMS if chosen.gateway_api else PROGRAMS
+    if missing := [name for name in needed if not os.access(chosen.folder / name, os.X_OK)]:
         parser.error(f"{chosen.folder} lacks these programs of upstream: {', '.join(missing)}")
     return chosen, more
 
@@ -95,21 +100,52 @@ def run_on_lab(lab: Lab, runner: Runner, names: Sequence[str], chosen: argparse.
             asyncio.run(runner.run_all(snapshots, chosen.jobs, repeats_failures=not chosen.once))
 
 
+def run_gateway_api(lab: Lab, folder: Path, directory: Path, version: str) -> int:
+    built = images.build_single_images(folder, directory / "images", gateway_api.PROGRAMS[1:])
+    log = directory / "logs" / "gateway-api.log"
+    with (
+        mirror.serve_images(built, str(lab.spec.gateway)) as url,
+        mirror.redirect_registries(lab.provider, [gateway_api.REGISTRY], url),
+    ):
+        results = gateway_api.run_suite(folder, lab.provider, log)
+    names = [result.name for result in results]
+    failed = suite.still_missing(names, results)
+    print(*failed, f"{len(names) - len(failed)} of {len(names)} passed or were skipped. Log: {log}", sep="\n")
+    write_pages(page.Run(version, BUNDLE, names, results, {}, yaml.safe_load(FAILING.read_text())))
+    return 1 if failed or not names else 0
+
+
+def write_pages(run: page.Run) -> None:
+    if "+" not in run.commit:
+        page.PAGE.write_text(page.update_page(page.PAGE.read_text(), run))
+        page.APPENDIX.write_text(page.update_appendix(page.APPENDIX.read_text(), run))
+
+
+def select_possible(lab: Lab, names: Sequence[str]) -> Sequence[str]:
+    for pattern, needed in selection.list_impossible(lab):
+        if impossible := [name for name in names if re.search(pattern, name)]:
+            print(f"{len(impossible)} specs do not run, because they need a lab with {needed}")
+            names = [name for name in names if name not in impossible]
+    return names
+
+
 def main(argv: Sequence[str]) -> int:
     chosen, more = parse_arguments(argv)
     provider = provider_for(load_spec(), StateDirectory.of_lab())
     if not provider.kubeconfig.exists():
         sys.exit("The specs need a lab: run `make lab`")
-    program = Program.find(chosen.folder.absolute(), provider.kubeconfig, more)
-    version = read_version()
-    directory = (chosen.directory or DIRECTORY / version).absolute()
-    listed, left_out = program.list_specs(), yaml.safe_load(LEFT_OUT.read_text())
-    names = [name for name in suite.select_specs(listed, left_out) if re.search(chosen.only, name)]
     lab = Lab(provider, chosen.folder / "kubectl")
-    mounting = [name for name in names if re.search(nfs.SPECS, name)]
-    if mounting and not all(map(lab.has_nfs, lab.workers)):
-        print(f"{len(mounting)} specs do not run, because the lab's kernel has no NFS: use a lab of virtual machines")
-        names = [name for name in names if name not in mounting]
+    version = read_version()
+    plugin = selection.name_plugin(lab)
+    directory = (chosen.directory or DIRECTORY / version / plugin).absolute()
+    if chosen.gateway_api:
+        return run_gateway_api(lab, chosen.folder.absolute(), directory, version)
+    program = Program.find(chosen.folder.absolute(), provider.kubeconfig, more)
+    listed = [name for name in program.list_specs() if not plugin or re.search(selection.OF_PLUGINS, name)]
+    left_out = yaml.safe_load(LEFT_OUT.read_text())
+    names = select_possible(
+        lab, [name for name in suite.select_specs(listed, left_out) if re.search(chosen.only, name)]
+    )
     missing = suite.still_missing(names, read_results(directory))
     print(f"{len(names)} specs, {len(names) - len(missing)} are done already. Results: {directory}", flush=True)
     try:
@@ -120,8 +156,6 @@ def main(argv: Sequence[str]) -> int:
     results = read_results(directory)
     failed = suite.still_missing(names, results)
     print(f"{len(names) - len(failed)} of {len(names)} passed or were skipped")
-    if "+" not in version:
-        run = page.Run(version, program.read_release(), listed, results, left_out, yaml.safe_load(FAILING.read_text()))
-        page.PAGE.write_text(page.update_page(page.PAGE.read_text(), run))
-        page.APPENDIX.write_text(page.update_appendix(page.APPENDIX.read_text(), run))
+    failing = yaml.safe_load(FAILING.read_text())
+    write_pages(page.Run(version, program.read_release(), listed, results, left_out, failing, plugin))
     return 1 if failed else 0

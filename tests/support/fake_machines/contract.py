@@ -46,7 +46,14 @@ class RemoteContract:
         assert found.has_joined and found.has_python and found.is_remembered
         assert not found.is_restore_unfinished and not found.has_external_etcd
         assert found.units >= {"etcd", "kube-apiserver", "kubelet"} and "https://127.0.0.1:2379" in found.etcd_servers
-        assert found.settings.keys() == {"cni", "pod_cidr", "service_cidr", "dns_address", "cluster_domain"}
+        assert found.settings.keys() == {
+            "cni",
+            "kube_proxy",
+            "pod_cidr",
+            "service_cidr",
+            "dns_address",
+            "cluster_domain",
+        }
         assert found.etcd and found.etcd.cluster_id == found.etcd_data.cluster_id
         (own,) = (each for each in found.etcd.members if each.id == found.etcd_data.member_id)
         assert (own.name, own.address) == (machines.master_name, machines.master_address)

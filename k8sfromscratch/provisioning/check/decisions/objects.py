@@ -40,7 +40,10 @@ def judge_nodes(nodes: Iterable[Object]) -> Iterator[Finding]:
         ready = condition_of(node, "Ready") or {}
         if ready.get("status") != "True":
             cause = f"the node {name} is not ready ({ready.get('message') or 'its kubelet has not reported'})"
-            yield Finding("nodes", name, cause, "check that its machine, its kubelet and its runtime run")
+            remedy = "check that its machine, its kubelet and its runtime run"
+            if "NetworkPluginNotReady" in cause:
+                remedy = "its network plugin must run. With `cni: none`, add one to `manifests`"
+            yield Finding("nodes", name, cause, remedy)
         for condition, (resource, remedy) in PRESSURES.items():
             if is_condition_true(node, condition):
                 yield Finding("nodes", name, f"{name} is short of {resource}, and evicts pods", remedy.format(name))

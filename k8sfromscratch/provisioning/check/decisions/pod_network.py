@@ -12,6 +12,7 @@ The failed pairs of nodes that have a machine in common become one finding about
 """
 
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, replace
 from typing import Any
 
 from k8sfromscratch.provisioning.check.decisions.machines import OPEN_PORT
@@ -25,11 +26,34 @@ FLANNEL = "flanneld.service"
 LOWER_MTU = "set the MTU of all machines' network devices to that of the narrowest link between them"
 
 
-def judge_network(pods: Pods, traffic: str, suspects: Collection[str], *, has_flannel: bool) -> list[Finding]:
-    """`traffic` names the packets between the machines, such as `UDP 8472`. `suspects` have a firewall that drops some."""
+@dataclass(frozen=True)
+class Network:
+    traffic: str = "the pods' traffic"
+    """Names the packets between the machines, such as `UDP 8472`."""
+    has_flannel: bool = True
+    has_kube_proxy: bool = True
+
+
+def judge_network(pods: Pods, network: Network, suspects: Collection[str]) -> list[Finding]:
+    """`suspects` have a firewall that drops some packets."""
+    if network.has_flannel:
+        return _judge(pods, network, suspects)
+    pods, warnings = _excuse_hairpins(pods)
+    return [*warnings, *(_refer_to_plugin(finding, network) for finding in _judge(pods, network, suspects))]
+
+
+def _refer_to_plugin(finding: Finding, network: Network) -> Finding:
+    """Replaces the advice about services that the cluster does not have."""
+    logs = "read the logs of your network plugin" + (f" on {finding.machine}" if finding.machine else "")
+    if finding.service == FLANNEL:
+        return replace(finding, remedy=f"{finding.remedy}, or {logs}", service="")
+    if finding.service == PROXY and not network.has_kube_proxy:
+        return replace(finding, remedy=logs, service="")
+    return finding
+
+
+def _judge(pods: Pods, network: Network, suspects: Collection[str]) -> list[Finding]:
     findings: list[Finding] = []
-    if not has_flannel:
-        pods, findings = _excuse_hairpins(pods)
     arrived = {
         (source, target): pods[target]["received"][source]
         for source in pods
@@ -48,13 +72,13 @@ def judge_network(pods: Pods, traffic: str, suspects: Collection[str], *, has_fl
             Finding("pod network", name, f"{name} does not forward the packets of pods", remedy, service=FLANNEL)
         )
     arrived = {pair: sizes for pair, sizes in arrived.items() if not {*pair} & {*closed}}
-    of_pairs = list(_judge_pairs(pods, arrived, tested, traffic, suspects))
+    of_pairs = list(_judge_pairs(pods, arrived, tested, network.traffic, suspects))
     findings += of_pairs
     # A machine that loses large packets also loses those from the API to its kube-proxy.
     narrow = {finding.machine for finding in of_pairs if finding.remedy == LOWER_MTU}
     for name in pods:
         if name not in {*closed, *narrow}:
-            findings += _judge_node(name, pods[name], has_flannel=has_flannel, has_overlay=not of_pairs and not closed)
+            findings += _judge_node(name, pods[name], network, has_overlay=not of_pairs and not closed)
     return findings
 
 
@@ -70,7 +94,7 @@ def _excuse_hairpins(pods: Pods) -> tuple[Pods, list[Finding]]:
     return {**pods, **excused}, warnings
 
 
-def _judge_node(name: str, pod: Mapping[str, Any], *, has_flannel: bool, has_overlay: bool) -> Iterator[Finding]:
+def _judge_node(name: str, pod: Mapping[str, Any], network: Network, *, has_overlay: bool) -> Iterator[Finding]:
     """Another network plugin may keep pods from the machine's network on purpose."""
     if pod.get("service"):
         cause = f"pods on {name} reach no Service ({pod['service']})"
@@ -85,7 +109,7 @@ def _judge_node(name: str, pod: Mapping[str, Any], *, has_flannel: bool, has_ove
     elif pod.get("egress"):
         cause = f"pods on {name} do not reach the machine's name server outside of the cluster ({pod['egress']})"
         remedy = f"let the firewall of {name} forward and masquerade the packets from `pod_cidr`"
-        yield Finding("pod network", name, cause, remedy, is_warning=not has_flannel, service=FLANNEL)
+        yield Finding("pod network", name, cause, remedy, is_warning=not network.has_flannel, service=FLANNEL)
     elif pod.get("from master") and has_overlay:
         cause = f"pods on {name} accept no connection from a master, which webhooks need ({pod['from master']})"
         remedy = "let the firewalls accept the packets from the masters to `pod_cidr`"

@@ -13,7 +13,7 @@ from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.pods.problems import NO_SCHEDULER, describe_reason
 from k8sfromscratch.provisioning.check.decisions.addons import advise_on_edits, describe_edits, select_objects
 from k8sfromscratch.provisioning.check.decisions.applications import find_default_class, list_dns_warnings
-from k8sfromscratch.provisioning.check.decisions.pod_network import Pods, judge_network
+from k8sfromscratch.provisioning.check.decisions.pod_network import Network, Pods, judge_network
 from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding, Topic, list_broken
 from k8sfromscratch.provisioning.model.decisions.observations import ApplicationObjects, PodTestResult
 
@@ -44,9 +44,7 @@ NEED_PROBES: tuple[Topic, ...] = ("logs and exec", "pod network", "Services", "D
 class Setting:
     """What the interpretation needs to know about the cluster."""
 
-    traffic: str = "the pods' traffic"
-    """Names the packets between the machines, such as `UDP 8472`."""
-    has_flannel: bool = True
+    network: Network = field(default_factory=Network)
     dns_address: str = ""
     edited: Sequence[str] = ()
     """The add-ons' objects that differ from their manifests, as arguments of kubectl."""
@@ -59,7 +57,7 @@ class Setting:
 def judge_pod_test(result: PodTestResult, setting: Setting) -> list[Finding]:
     findings = [*_judge_admission(result, setting), *_judge_controllers(result, setting), *_judge_probes(result.pods)]
     reporting = {name: pod for name, pod in result.pods.items() if "received" in pod and not pod.get("logs")}
-    findings += judge_network(reporting, setting.traffic, setting.suspects, has_flannel=setting.has_flannel)
+    findings += judge_network(reporting, setting.network, setting.suspects)
     broken = list_broken(findings)
     findings += _judge_ordinary_pod(result, setting, broken)
     sound = _select_sound(result, findings)

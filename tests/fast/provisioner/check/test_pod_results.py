@@ -8,6 +8,7 @@ import pytest
 from k8sfromscratch.api.pods.problems import NO_SCHEDULER
 from k8sfromscratch.machine_tool.pod_test import NEIGHBORS, select_peers
 from k8sfromscratch.provisioning.check.decisions.clues import add_clues
+from k8sfromscratch.provisioning.check.decisions.pod_network import Network
 from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test, list_unjudged_topics
 from k8sfromscratch.provisioning.check.decisions.resources import judge_requirements
 from k8sfromscratch.provisioning.model.decisions.findings import Finding
@@ -22,7 +23,7 @@ from k8sfromscratch.provisioning.model.decisions.observations import (
 
 BOTH = ["small", "full"]
 DNS = "10.96.0.10"
-SETTING = Setting("UDP 8472", dns_address=DNS)
+SETTING = Setting(Network("UDP 8472"), dns_address=DNS)
 WEBHOOK = 'Internal error occurred: failed calling webhook "a.example.com": x509: unknown authority'
 DENIAL = "ValidatingAdmissionPolicy 'strict' with binding 'strict' denied request: no"
 
@@ -78,7 +79,7 @@ def test_a_failed_probe_has_one_cause(pods: dict[str, Any], cause: str) -> None:
 
 
 def test_the_machine_with_a_firewall_is_named_first() -> None:
-    (cause,) = list_causes(build_pods("ab"), Setting("UDP 8472", suspects=["a"]))
+    (cause,) = list_causes(build_pods("ab"), Setting(Network("UDP 8472"), suspects=["a"]))
     assert cause == "a: UDP 8472 from a to b is blocked"
 
 
@@ -90,7 +91,7 @@ def test_a_node_without_a_network_does_not_hide_a_failure_of_dns() -> None:
 @pytest.mark.parametrize(("api", "failures"), [("", []), ("timed out", ["Services"])])
 def test_another_plugin_needs_no_hairpin_mode(api: str, failures: list[str]) -> None:
     result = PodTestResult(build_pods(a={"service": "timed out", "api": api}))
-    findings = judge_pod_test(result, Setting(has_flannel=False))
+    findings = judge_pod_test(result, Setting(Network(has_flannel=False)))
     assert [finding.topic for finding in findings if not finding.is_warning] == failures
     assert ("hairpin" in findings[0].remedy) == (not api)
 

@@ -20,7 +20,7 @@ from k8sfromscratch.provisioning import commands
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, describe_os_error
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
-from k8sfromscratch.provisioning.plan import Change, Plan
+from k8sfromscratch.provisioning.plan import NO_NETWORK, Change, Plan
 from k8sfromscratch.provisioning.providers.libvirt import box
 from k8sfromscratch.provisioning.providers.vagrant import hooks as vagrant_hooks
 from k8sfromscratch.provisioning.runner.events import CONNECT_REMEDY, Event, EventWriter, Timings, find_remedy
@@ -59,23 +59,23 @@ def test_the_last_lines_have_the_changes_the_version_and_the_state(
     outcome = Outcome(0, 2, applied=Plan(tuple(Change("m", "update", name) for name in "aab")))
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.delenv("SUDO_UID", raising=False)
-    assert "is ready. Install kubectl (https://" in outcome.describe_success("a", "flannel", tmp_path)
+    assert "is ready. Install kubectl (https://" in outcome.describe_success("a", tmp_path)
     (tmp_path / "kubectl").touch(0o755)
-    lines = outcome.describe_success("a", "flannel", Path("/my home/admin.kubeconfig")).splitlines()
+    lines = outcome.describe_success("a", Path("/my home/admin.kubeconfig")).splitlines()
     assert lines[:2] == [f"Deployed version {__version__} in 2.0 s (2 changes).", "  m: update (2)"]
     assert lines[2:5] == [
         "The cluster a is ready. Use it with:",
         "",
         "    export KUBECONFIG='/my home/admin.kubeconfig'",
     ]
-    assert "ready" not in outcome.describe_success("a", "none", Path("admin.kubeconfig"))
+    assert "ready" not in Outcome(0, notices=[NO_NETWORK]).describe_success("a", Path("admin.kubeconfig"))
 
 
 def test_after_sudo_the_last_lines_give_the_user_a_kubeconfig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SUDO_UID", "1000")
     original = tmp_path / "root's file"
     original.write_text("secret")
-    commands = Outcome(0).describe_success("a", "flannel", original).partition(":\n\n")[2]
+    commands = Outcome(0).describe_success("a", original).partition(":\n\n")[2]
     script = f'HOME="$0"; sudo() {{ "$@"; }}; kubectl() {{ cat "$KUBECONFIG"; }}\n{commands}'
     assert subprocess.check_output(["sh", "-c", script, tmp_path], text=True) == "secret"
     assert (tmp_path / "a.kubeconfig").stat().st_mode & 0o777 == 0o600

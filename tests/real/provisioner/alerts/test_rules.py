@@ -51,7 +51,9 @@ def test_each_rule_fires_when_it_should(needs: Callable[..., None], tmp_path: Pa
         done = subprocess.run(["chroot", tmp_path, "/usr/bin/promtool", *words], capture_output=True, text=True)
         assert done.returncode == 0, done.stdout + done.stderr
 
-    (tmp_path / "prometheus.yml").write_text(render("prometheus.yml.j2", interval_s=15, alerts_cluster="no"))
+    (tmp_path / "prometheus.yml").write_text(
+        render("prometheus.yml.j2", interval_s=15, has_kube_proxy=True, alerts_cluster="no")
+    )
     promtool("check", "config", "--syntax-only", "prometheus.yml")
     for shares_disk in (True, False):
         rules = render_rules(ClusterSettings(), shares_disk=shares_disk)
