@@ -26,9 +26,9 @@ PLUGIN_S = 300
 
 def _check(machine: Machine) -> None:
     """A machine with our software may already run the plugin."""
-    if not machine.facts.deployed and (found := find_entry(machine.deployment)):
-        if problems := find_plugin_problems(machine.facts, found[1]):
-            raise StepFailed("\n".join(f"{machine.name}: {problem}" for problem in problems))
+    found = None if machine.facts.deployed else find_entry(machine.deployment)
+    if found and (problems := find_plugin_problems(machine.facts, found[1])):
+        raise StepFailed("\n".join(f"{machine.name}: {problem}" for problem in problems))
 
 
 def _has_run(deployment: Deployment) -> bool:

@@ -24,7 +24,7 @@ def run_suite(folder: Path, provider: Provider, log: Path) -> list[Result]:
         *(folder / PROGRAM, "-test.v", "-test.timeout=1h", f"-gateway-class={DEFAULT_CLASS}"),
         "-conformance-profiles=GATEWAY-HTTP,GATEWAY-GRPC,GATEWAY-TLS",
         f"-usable-address={provider.spec.load_balancer_ranges.partition(',')[0].partition('-')[2]}",
-        "-unusable-address=192.0.2.1",
+        "-unusable-address=203.0.113.1",
     )
     log.parent.mkdir(parents=True, exist_ok=True)
     with log.open("wb") as output:

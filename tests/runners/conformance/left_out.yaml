@@ -35,6 +35,8 @@
   - Feature:Networking-(IPv4|IPv6|DNS)
 "They measure speed or memory on a large cluster. Speed belongs in the benchmarks.":
   - Feature:(Networking-Performance|PerformanceDNS|(Regular|Experimental)ResourceUsageTracking)
+"It expects the finalizer with which a cloud's controller deletes its load balancer. Ours, like MetalLB, has nothing to delete.":
+  - load balancer cleanup finalizer
 "It needs kube-proxy's mode iptables.":
   - Feature:KubeProxyNFAcct
 "It needs the API internal.apiserver.k8s.io, which is alpha.":

@@ -25,7 +25,7 @@ from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
-from tests.runners.conformance import gateway_api, images, mirror, page, selection, snapshot_controller, suite
+from tests.runners.conformance import gateway_api, images, mirror, outside_client, page, selection, snapshot_controller, suite
 from tests.runners.conformance.batches import RESULTS, Runner
 from tests.runners.conformance.program import Program
 from tests.runners.conformance.suite import Result
@@ -90,9 +90,11 @@ def run_on_lab(lab: Lab, runner: Runner, names: Sequence[str], chosen: argparse.
     snapshots = [name for name in names if snapshot_controller.SPECS in name]
     others = [name for name in names if name not in snapshots]
     needs_driver = any(csi_example.DRIVER in name for name in others)
+    needs_address = any(outside_client.SPECS in name for name in others)
     with (
         mirror.serve_images(built, str(lab.spec.gateway)) as url,
         mirror.redirect_registries(lab.provider, runner.program.list_registries(), url),
+        outside_client.use_outside_address(lab.spec) if needs_address else nullcontext(),
     ):
         with csi_example.installed_driver(lab) if needs_driver else nullcontext():
             asyncio.run(runner.run_all(others, chosen.jobs, repeats_failures=not chosen.once))
