@@ -44,7 +44,7 @@ HAS_VENV := $(PYTHON) -c 'import ensurepip, venv' 2>/dev/null
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv lock schemas console clients libvirt-python lab-packages lab-tools tools up lab lab-down test test-lowest e2e-packages e2e-tools e2e e2e-programs e2e-lab check fix box long-test-tools nightly soak apps conformance bench pages docs version gate release
+.PHONY: help venv lock schemas console clients libvirt-python lab-packages lab-tools tools up lab lab-down test test-lowest e2e-packages e2e-tools e2e e2e-programs e2e-lab check fix box long-test-tools nightly soak apps published conformance bench pages docs version gate release
 
 help: ## list these commands
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
@@ -198,6 +198,10 @@ soak: long-test-tools ## search for faults with today's part of the long tests, 
 apps: $(FOR_TESTS) clients lab ## run real applications on the lab, and write docs/applications.md; needs micromamba and npm
 	@$(BIN)/python -m pytest tests/release/applications --verbose --timeout=1800 $(TEST_FLAGS); status=$$?; \
 		$(BIN)/python -m tests.runners.applications_page && exit $$status
+
+published: $(FOR_TESTS) clients ## run Cilium, Calico, cert-manager and others from their publishers' files; needs FILES=folder
+	@[ -d "$(FILES)" ] || { echo "Set FILES to a folder with their manifests and charts: see docs/applications.md" >&2; exit 1; }
+	KFS_PUBLISHED="$(FILES)" $(BIN)/python -m pytest tests/release/published --verbose --timeout=3600 $(TEST_FLAGS)
 
 conformance: $(FOR_TESTS) ## run upstream's end-to-end tests on the lab, and write docs/conformance.md; needs SUITE=folder
 	@[ -d "$(SUITE)" ] || { echo "Set SUITE to a folder with upstream's programs: see docs/contributing/nightly.md" >&2; exit 1; }

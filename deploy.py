@@ -24,7 +24,7 @@ from k8sfromscratch.provisioning.preflight.checks import preflight
 from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import resize_machines
 from k8sfromscratch.provisioning.rollout.rollout import confirm_rollout, report_health, roll_out
-from k8sfromscratch.provisioning.rollout.users_network import wait_for_users_network
+from k8sfromscratch.provisioning.rollout.users_network import check_plugins_needs, wait_for_users_network
 from k8sfromscratch.provisioning.users.users import apply_users
 from k8sfromscratch.provisioning.volumes.moves import move_volumes
 from k8sfromscratch.provisioning.volumes.shared_storage import connect_shared_storage
@@ -50,6 +50,7 @@ def cluster(*, with_manifests: bool = True) -> None:
 
     # Lock and check all machines. If one has a problem, none is changed.
     procedure(preflight)
+    procedure(check_plugins_needs)
     procedure(check_origin)
     procedure(retire_replaced_keys)
     procedure(remember_state)

@@ -36,7 +36,8 @@ class Published:
         """`NAME.values.yaml` selects the images of the chart NAME, if the publisher's are not available."""
         fields = {"path": entry} if isinstance(entry, str) else entry
         if "path" in fields:
-            return fields | {"path": str(self.folder / Path(fields["path"]).name)}
+            file = self.folder / fields["path"]
+            return fields | {"path": str(file)} if file.exists() else fields  # the test writes the user's own files
         chart = self.folder / Path(fields["chart"]).name
         local = {"chart": str(chart), "values_files": [*map(str, self.folder.glob(f"{chart.name}.values.yaml"))]}
         return {name: value for name, value in fields.items() if name not in ("repository", "version")} | local

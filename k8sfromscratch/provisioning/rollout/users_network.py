@@ -9,7 +9,7 @@ after the deployment. If no machine has one and none is on its way, the deployme
 from collections.abc import Iterator
 
 from k8sfromscratch.provisioning.check.diagnosis import fail_with, list_causes
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
 from k8sfromscratch.provisioning.cluster.health_checks import build_dns_check, build_ready_check
 from k8sfromscratch.provisioning.cluster.losses import run_on_working
 from k8sfromscratch.provisioning.codes import Code
@@ -24,11 +24,14 @@ PLUGIN_S = 300
 """The default time limit of `manifests`. A new node must pull the plugin's images."""
 
 
-def _check(machine: Machine) -> None:
+@once
+def _check(deployment: Deployment) -> None:
     """A machine with our software may already run the plugin."""
-    found = None if machine.facts.deployed else find_entry(machine.deployment)
-    if found and (problems := find_plugin_problems(machine.facts, found[1])):
-        raise StepFailed("\n".join(f"{machine.name}: {problem}" for problem in problems))
+    if found := find_entry(deployment):
+        new = [machine for machine in deployment.active if not machine.problems and not machine.facts.deployed]
+        lines = [f"{machine.name}: {text}" for machine in new for text in find_plugin_problems(machine.facts, found[1])]
+        if lines:
+            raise StepFailed("\n".join(lines))
 
 
 def _has_run(deployment: Deployment) -> bool:
@@ -76,4 +79,7 @@ def _run(deployment: Deployment) -> None:
         run_on_working(lambda machine: _wait(machine, build_dns_check(machine)), deployment.active)
 
 
-wait_for_users_network = Procedure("Network | The user's plugin connects the pods", _run, _plan, _check)
+check_plugins_needs = Procedure(
+    "Preflight | The user's network plugin", check=lambda machine: _check(machine.deployment)
+)
+wait_for_users_network = Procedure("Network | The user's plugin connects the pods", _run, _plan)

@@ -11,7 +11,9 @@ from tests.support.published import Published
 
 GUIDE = "plugins.md"
 QUIET = str(Path(__file__).with_name("no_usage_reports.yaml"))
-BLOCK = "nft 'add table ip test; add chain ip test in { type filter hook prerouting priority -500; udp dport 8472 drop; }'"
+BLOCK = (
+    "nft 'add table ip test; add chain ip test in { type filter hook prerouting priority -500; udp dport 8472 drop; }'"
+)
 
 
 def read_settings(published: Published, heading: str) -> dict:

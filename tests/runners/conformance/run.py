@@ -25,7 +25,16 @@ from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
-from tests.runners.conformance import gateway_api, images, mirror, outside_client, page, selection, snapshot_controller, suite
+from tests.runners.conformance import (
+    gateway_api,
+    images,
+    mirror,
+    outside_client,
+    page,
+    selection,
+    snapshot_controller,
+    suite,
+)
 from tests.runners.conformance.batches import RESULTS, Runner
 from tests.runners.conformance.program import Program
 from tests.runners.conformance.suite import Result

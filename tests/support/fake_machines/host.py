@@ -42,6 +42,8 @@ class Host(Releases):
     own_storage: str = ""
     """The file system that it has in the place of the shared one."""
     storage_problem: str = ""
+    network: str = "works"
+    """With `cni: none`, the user's plugin can also be `missing` or `broken`."""
 
     # The disk
     data: EtcdData | None = None

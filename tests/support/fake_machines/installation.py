@@ -10,7 +10,15 @@ from k8sfromscratch.provisioning.model import fingerprints
 from tests.support.fake_machines.processes import CACHED_MAX, find_secret_keys
 from tests.support.fake_machines.system import SYSTEMD, name_service
 
-SERVICES = ("etcd", "kube-apiserver", "kubelet", "kube-proxy", "flanneld", "apiserver-balancer")
+SERVICES = (
+    "etcd",
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kubelet",
+    "kube-proxy",
+    "flanneld",
+    "apiserver-balancer",
+)
 PATHS = (
     *(f"{SYSTEMD}{name}.service" for name in SERVICES),
     *(f"{layout.PKI}/{name}" for name in (*fingerprints.CERTIFICATES, *fingerprints.SHIPPED_KEYS)),

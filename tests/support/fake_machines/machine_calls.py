@@ -188,7 +188,7 @@ class MachineCalls(MasterRemote):
         return replace(
             installed,
             addresses=host.addresses,
-            has_joined=host.has_joined and "kubelet" in installed.units,
+            has_joined=host.has_joined and "kubelet" in installed.units and host.network != "missing",
             has_etcd_data=host.data is not None,
             is_etcd_started=ETCD in host.running,
             release=host.describe_release() if with_release else Installed(),
@@ -345,7 +345,11 @@ class MachineCalls(MasterRemote):
 
     def _passes(self, check: Check) -> bool:
         """`machine_tool.probe` has the kinds of checks. Only the client port of etcd belongs to another machine."""
-        world, (kind, subject, *_) = self._world, check.words.split()
+        world, (kind, subject, *more) = self._world, check.words.split()
+        if (kind == "dns" and self._host.network != "works") or (
+            kind == "node" and self._host.network == "missing" and not more
+        ):
+            return False
         if kind == "node":
             store = world.find_nodes_api(self._host)
             return store is not None and world.is_ready(store, subject)

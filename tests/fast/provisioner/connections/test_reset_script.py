@@ -311,3 +311,24 @@ def test_the_containerd_of_the_machine_keeps_its_files_mounts_and_process(machin
     assert read_files(machine) == owners
     assert list(machine.system.mounts) == [task] and "containerd.service" in machine.system.active
     assert list_changes(machine, "firewall-cmd") == ["firewall-cmd --quiet --reload"]
+
+
+@with_short_lists
+@pytest.mark.parametrize("has_plugin", [True, False])
+def test_a_network_plugin_leaves_with_its_cluster(machine: FolderMachine, has_plugin: bool) -> None:
+    """Without the plugin's configuration, the same names belong to the machine's owner."""
+    machine.write("/sys/class/net/cilium_own/mtu", "1500")
+    deploy(machine, "kubelet")
+    for path in ("/sys/class/net/cilium_host/mtu", "/sys/class/net/eth1/mtu", "/run/cilium/state", "/var/lib/weave/db"):
+        machine.write(path, "1")
+    machine.system.mount("/run/cilium/cgroupv2")
+    machine.replace_program("iptables-save", "*raw\n")
+    machine.replace_program("iptables", "-N CILIUM_PRE_raw\n")
+    machine.replace_program("iptables-restore", "")
+    if has_plugin:
+        machine.write("/etc/cni/net.d/05-cilium.conflist", "{}")
+    machine.remote.reset()
+    steps = list_changes(machine, "ip link delete", "umount", "iptables-restore")
+    removed = ["umount /run/cilium/cgroupv2", "ip link delete cilium_host", "iptables-restore --wait --noflush"]
+    assert steps == (removed if has_plugin else [])
+    assert ("/var/lib/weave/db" in read_files(machine)) != has_plugin

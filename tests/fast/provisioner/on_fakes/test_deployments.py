@@ -69,6 +69,7 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
     end += ["Rollout | The cluster is healthy", "Resize | The machines"]
     end += ["Members | Volumes of machines that leave", "Members | Machines that leave", apply_manifests.title]
     end += [
+        "Network | The user's plugin connects the pods",
         "Members | Machines that leave",
         "Checks | The workloads are as ready as before",
         "Checks | Earlier failures",

@@ -159,6 +159,7 @@ def test_the_settings_of_a_cluster_are_read_from_its_units(
         "pod_cidr": pods,
         "service_cidr": services,
         "cni": "none",
+        "kube_proxy": "true",
     }
 
 
