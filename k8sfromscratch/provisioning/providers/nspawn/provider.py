@@ -358,7 +358,7 @@ class NspawnProvider(Provider):
             "--register=no",
             "--keep-unit",
             "--capability=all",
-            "--system-call-filter=@module bpf keyctl add_key",
+            "--system-call-filter=@module bpf perf_event_open keyctl add_key",  # Cilium needs the second and the third
             "--resolv-conf=off",
             "--timezone=off",
             "--link-journal=no",
