@@ -10,6 +10,8 @@ CONTROL_PLANE_S = 120
 CLUSTER_S = 90
 NODE_S = 180
 """flannel needs the control plane, and a worker may start it long before that is ready."""
+PLUGIN_S = 300
+"""The user's network plugin may have to pull its images, or to compile its programs after a boot."""
 HAS_CRI = "run sh -c " + shlex.quote(
     'found=$(ctr plugins list --detailed id==cri) && ! echo "${found:-Message: the plugin cri is off}" | grep Message: >&2'
 )
@@ -53,7 +55,9 @@ def list_checks(machine: Machine) -> dict[str, Check]:
 
 def build_ready_check(machine: Machine, networks: str = "") -> Check:
     """Returns the check that the node is Ready. It need not be while the directory `networks` has no configuration."""
-    return Check("kubelet.service", shlex.join(filter(None, ("node", machine.name, networks))), CLUSTER_S)
+    return Check(
+        "kubelet.service", shlex.join(filter(None, ("node", machine.name, networks))), _find_network_s(machine)
+    )
 
 
 def build_dns_check(machine: Machine) -> Check:
@@ -62,7 +66,13 @@ def build_dns_check(machine: Machine) -> Check:
     data = machine.data
     query = ("dns", data.dns_address, f"kubernetes.default.svc.{settings.cluster_domain}", data.api_service_address)
     has_own_proxy = settings.kube_proxy and settings.control_plane != "compact"
-    return Check("kube-proxy.service" if has_own_proxy else "kubelet.service", shlex.join(query), CLUSTER_S)
+    return Check(
+        "kube-proxy.service" if has_own_proxy else "kubelet.service", shlex.join(query), _find_network_s(machine)
+    )
+
+
+def _find_network_s(machine: Machine) -> int:
+    return CLUSTER_S if machine.settings.cni == "flannel" else PLUGIN_S
 
 
 def _list_masters_checks(machine: Machine) -> dict[str, Check]:

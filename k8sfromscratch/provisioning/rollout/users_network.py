@@ -20,9 +20,6 @@ from k8sfromscratch.provisioning.plan import NO_NETWORK, Change
 from k8sfromscratch.provisioning.preflight.requirements import find_plugin_problems
 from k8sfromscratch.provisioning.rollout import addon_pods
 
-PLUGIN_S = 300
-"""The default time limit of `manifests`. A new node must pull the plugin's images."""
-
 
 @once
 def _check(deployment: Deployment) -> None:
@@ -57,7 +54,7 @@ def _plan(machine: Machine) -> Iterator[Change]:
 
 def _wait(machine: Machine, check: Check) -> None:
     try:
-        machine.remote.wait_until_healthy([check._replace(timeout_s=PLUGIN_S)])
+        machine.remote.wait_until_healthy([check])
     except Unreachable:
         raise
     except StepFailed as error:

@@ -46,7 +46,8 @@ def test_machines_join_reboot_and_leave(clusters: Clusters, published: Published
     cluster.apply()
     check(cluster)
 
-    cluster.kfs("reboot", "worker-1", "--yes")
+    with machines.starting_again():
+        cluster.kfs("reboot", "worker-1", "--yes")
     check(cluster)
 
     if heading in ("Canal", "Cilium"):  # Calico needs no tunnel within a subnet

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from k8sfromscratch import deploy
+from k8sfromscratch import deploy, tasks
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Procedure
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
@@ -141,3 +141,11 @@ def test_calico_can_read_the_range_of_the_pods(empty: Site, manifests: Manifests
     texts = render_addons(empty.deployment.leading_master)
     assert re.findall("podSubnet: (.*)", texts["cluster-info"]) == ["10.244.0.0/16"]
     assert "system:anonymous" not in texts["cluster-info"] + texts["kubeadm"]
+
+
+def test_a_reboot_waits_for_the_plugin_as_long_as_for_manifests(empty: Site, manifests: Manifests) -> None:
+    manifests.networks = dict.fromkeys(ONE, "works")
+    empty.apply()
+    empty["worker-1"].network = "broken"
+    with pytest.raises(ProvisioningError, match="not healthy after 300 s"):
+        empty.run(lambda: tasks.reboot(nodes="worker-1"))

@@ -19,8 +19,10 @@ import re
 import shutil
 import subprocess
 import sys
+import threading
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
@@ -89,6 +91,25 @@ class Machines:
 
     def open_provider(self) -> Provider:
         return provider_for(load_spec(environ=self.environment), StateDirectory(self.directory))
+
+    @contextmanager
+    def starting_again(self) -> Iterator[None]:
+        """A container ends with its reboot. This does what the firmware of a real machine does."""
+        provider = self.open_provider()
+        ended = threading.Event()
+
+        def start() -> None:
+            while not ended.wait(1):
+                for name in (name for name, is_running in provider.names().items() if not is_running):
+                    self.start(name)
+
+        with ThreadPoolExecutor() as pool:
+            started = pool.submit(start)
+            try:
+                yield
+            finally:
+                ended.set()
+            started.result()
 
     def remove(self) -> None:
         self._run(*DOWN)

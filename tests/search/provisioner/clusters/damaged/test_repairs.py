@@ -3,18 +3,13 @@
 import base64
 import os
 import subprocess
-import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
 
 from k8sfromscratch.machine_tool.layout import PYTHON, VOLUMES
 from k8sfromscratch.provisioning.artifacts.debian import Archive
-from k8sfromscratch.provisioning.model.state_directory import StateDirectory
-from k8sfromscratch.provisioning.providers.loader import load_spec
-from k8sfromscratch.provisioning.providers.table import provider_for
 from tests.search.provisioner.clusters.damaged.checking import check, require_causes, wait_until_healthy
 from tests.support.provisioner.clusters.dead_machines import VOLUME
 from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, Machines
@@ -170,26 +165,6 @@ def test_two_administrators_change_the_machines_while_one_hangs(cluster: Cluster
     wait_until_healthy(cluster)
 
 
-@contextmanager
-def starting_again(machines: Machines) -> Iterator[None]:
-    """A container ends with its reboot. This does what the firmware of a real machine does."""
-    provider = provider_for(load_spec(environ=machines.environment), StateDirectory(machines.directory))
-    ended = threading.Event()
-
-    def start() -> None:
-        while not ended.wait(1):
-            for name in (name for name, is_running in provider.names().items() if not is_running):
-                machines.start(name)
-
-    with ThreadPoolExecutor() as pool:
-        started = pool.submit(start)
-        try:
-            yield
-        finally:
-            ended.set()
-        started.result()
-
-
 def test_each_machine_is_updated_and_rebooted(cluster: Cluster) -> None:
     names = ("master-1", "worker-1")
     for name in names:
@@ -198,7 +173,7 @@ def test_each_machine_is_updated_and_rebooted(cluster: Cluster) -> None:
             name,
             "touch /run/before; sed -i '/^Package: hostname$/,/^$/s/^Version: .*/Version: 1/' /var/lib/dpkg/status",
         )
-    with starting_again(cluster.machines):
+    with cluster.machines.starting_again():
         assert "Rebooted: master-1, worker-1" in cluster.kfs("reboot", "--update", "--yes").stderr
     for name in names:
         assert cluster.ssh(name, "test ! -e /run/before && dpkg-query -Wf '${Version}' hostname") != "1"
