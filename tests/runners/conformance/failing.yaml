@@ -5,3 +5,9 @@
   - when invoking the Recycle reclaim policy
 "Its driver needs an attachment that it no longer declares. Our controller can delete it before the kubelet has mounted the volume.":
   - When CSIDriver AttachRequired changes from true to false
+"Without its replacement of kube-proxy, Cilium has no host ports. It fails with upstream's components too.":
+  - HostPort validates that there is no conflict
+"With Cilium, an `ipBlock` matches no pods. It fails with upstream's components too.":
+  - IP overlapping both IPBlock.CIDR and IPBlock.Except
+"Cilium applies new labels of a pod within 30 s (`identity-max-jitter`). It fails with upstream's components too.":
+  - should deny ingress access to updated pod
