@@ -59,7 +59,8 @@ def test_machines_join_reboot_and_leave(clusters: Clusters, published: Published
     cluster.apply("--prune")
     check(cluster)
     left = compare(before, read_state(machines, "worker-2"))
-    assert [line for line in left if line[0] == "+" and not line.startswith("+ file /run/")] == []
+    host_paths = ("+ file /run/", "+ file /usr/lib/modules d")  # a container has no such directory before
+    assert [line for line in left if line[0] == "+" and not line.startswith(host_paths)] == []
 
 
 def test_weave_net_on_virtual_machines(clusters: Clusters, published: Published) -> None:
