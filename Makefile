@@ -200,8 +200,8 @@ apps: $(FOR_TESTS) clients lab ## run real applications on the lab, and write do
 		$(BIN)/python -m tests.runners.applications_page && exit $$status
 
 published: $(FOR_TESTS) clients ## run Cilium, Calico, cert-manager and others from their publishers' files; needs FILES=folder
-	@[ -d "$(FILES)" ] || { echo "Set FILES to a folder with their manifests and charts: see docs/applications.md" >&2; exit 1; }
-	KFS_PUBLISHED="$(FILES)" $(BIN)/python -m pytest tests/release/published --verbose --timeout=3600 $(TEST_FLAGS)
+	@[ -d "$(FILES)" ] || { echo "Set FILES to a folder with their manifests and charts: see tests/runners/published/conftest.py" >&2; exit 1; }
+	KFS_PUBLISHED="$(FILES)" $(BIN)/python -m pytest tests/runners/published --verbose --timeout=3600 $(TEST_FLAGS)
 
 conformance: $(FOR_TESTS) ## run upstream's end-to-end tests on the lab, and write docs/conformance.md; needs SUITE=folder
 	@[ -d "$(SUITE)" ] || { echo "Set SUITE to a folder with upstream's programs: see docs/contributing/nightly.md" >&2; exit 1; }

@@ -7,7 +7,7 @@ The preflight checks these lists, and a reset removes everything again. A role t
 from typing import NamedTuple
 
 from k8sfromscratch.machine_tool.layout import PLUGIN_CHAINS
-from k8sfromscratch.provisioning.model import network_plugins
+from k8sfromscratch.provisioning import network_plugins
 
 USERS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 REGISTRY_USER = "docker-registry"

@@ -5,10 +5,9 @@ Each gets files of ours beside its own configuration, so the settings last throu
 
 from collections.abc import Iterable
 
-from k8sfromscratch.provisioning import system
+from k8sfromscratch.provisioning import network_plugins, system
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.files import PUBLIC, File, render
-from k8sfromscratch.provisioning.model import network_plugins
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.facts import Files, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps, select_changed

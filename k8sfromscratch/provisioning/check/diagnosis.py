@@ -43,7 +43,7 @@ from k8sfromscratch.provisioning.model.decisions.findings import (
 )
 from k8sfromscratch.provisioning.model.decisions.local_volumes import LocalVolume, list_claimed_volumes
 from k8sfromscratch.provisioning.model.decisions.observations import ApplicationObjects, Clues, Observed
-from k8sfromscratch.provisioning.model.network_plugins import find_plugin
+from k8sfromscratch.provisioning.network_plugins import find_plugin
 from k8sfromscratch.provisioning.preflight.checks import build_requirements
 from k8sfromscratch.provisioning.preflight.requirements import review_node
 

@@ -19,7 +19,7 @@ from typing import IO, Any, NamedTuple
 
 from k8sfromscratch.components.pki.config import Expectation
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning import system
+from k8sfromscratch.provisioning import network_plugins, system
 from k8sfromscratch.provisioning.artifacts.mirror import PRINT_SOURCES
 from k8sfromscratch.provisioning.connections import installation
 from k8sfromscratch.provisioning.connections.container_calls import ContainerCalls
@@ -46,7 +46,7 @@ from k8sfromscratch.provisioning.connections.shell import (
 )
 from k8sfromscratch.provisioning.connections.volume_calls import CHUNK_MIB, VolumeCalls
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
-from k8sfromscratch.provisioning.model import fingerprints, network_plugins
+from k8sfromscratch.provisioning.model import fingerprints
 
 LOCK_FILE = "/run/k8sfromscratch.lock"
 LOCK_WAIT_S = 2

@@ -6,8 +6,8 @@ from pathlib import PurePosixPath
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, once
 from k8sfromscratch.provisioning.manifests import steps
 from k8sfromscratch.provisioning.manifests.synchronize import converting_errors, list_sources
-from k8sfromscratch.provisioning.model.network_plugins import Plugin, find_plugin
 from k8sfromscratch.provisioning.model.sections.manifests import Source
+from k8sfromscratch.provisioning.network_plugins import Plugin, find_plugin
 
 _VERSION = re.compile(r"-v?\d.*|[:@].*")
 """What follows a chart's name in an archive's name or a URL."""

@@ -334,9 +334,9 @@ class ClusterSettings(ComponentFlags):
                 "load_balancer_addresses: our kube-proxy announces these addresses. With `kube_proxy: false`, give them"
                 " to the load balancer of your network plugin instead"
             )
-        for place in (self, *self.nodes.values()):
-            if place.kube_proxy_flags or "kube-proxy" in place.programs:
-                raise ValueError("kube_proxy is false: remove kube_proxy_flags, and kube-proxy from programs")
+        places: list[ClusterSettings | NodeSettings] = [self, *self.nodes.values()]
+        if any(place.kube_proxy_flags or "kube-proxy" in place.programs for place in places):
+            raise ValueError("kube_proxy is false: remove kube_proxy_flags, and kube-proxy from programs")
         return self
 
     def select_backups(self, *, is_lab: bool) -> Backups | None:

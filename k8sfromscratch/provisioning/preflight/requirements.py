@@ -27,7 +27,7 @@ from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
 from k8sfromscratch.provisioning.model.decisions.routes import is_default_route
 from k8sfromscratch.provisioning.model.decisions.tolerances import FREE_MIN_MB, measure_clock_offset_s
 from k8sfromscratch.provisioning.model.ip_families import NODE_MASK_SIZES
-from k8sfromscratch.provisioning.model.network_plugins import Plugin
+from k8sfromscratch.provisioning.network_plugins import Plugin
 from k8sfromscratch.provisioning.preflight import places
 from k8sfromscratch.provisioning.system import FIREWALLD, FLANNEL_CONFIGURATION, MASTER_UNITS, NODE_UNITS
 

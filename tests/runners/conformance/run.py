@@ -70,7 +70,9 @@ def parse_arguments(argv: Sequence[str]) -> tuple[argparse.Namespace, list[str]]
         prog="python -m tests.runners.conformance",
         description="Run upstream's end-to-end tests on the lab. Unknown flags are passed on to e2e.test.",
     )
-    parser.add_argument("folder", type=Path, help=f"contains {', '.join(PROGRAMS)}")
+    parser.add_argument(
+        "folder", type=Path, help=f"contains {', '.join(PROGRAMS)}; those of Kubernetes from one release"
+    )
     parser.add_argument("--jobs", type=int, default=10, help="specs at a time, except serial ones (default: 10)")
     parser.add_argument("--limit-s", type=float, default=3600.0, help="time limit of a process (default: 3600)")
     parser.add_argument("--only", default="", metavar="REGEX", help="run only specs whose name contains this")

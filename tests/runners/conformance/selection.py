@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from k8sfromscratch.provisioning.model.network_plugins import find_plugin
+from k8sfromscratch.provisioning.network_plugins import find_plugin
 from tests.runners.conformance import nfs
 from tests.runners.conformance.suite import CONFORMANCE
 from tests.support.provisioner.lab.fixtures import Lab

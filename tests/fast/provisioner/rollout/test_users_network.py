@@ -15,7 +15,9 @@ from k8sfromscratch.provisioning.plan import NO_NETWORK
 from k8sfromscratch.roles.addons import render_addons
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import Site
-from tests.support.provisioner.on_fakes.fixtures import ONE, refuse
+from tests.support.provisioner.on_fakes.fixtures import ONE, _caches, empty, refuse
+
+__all__ = ["_caches", "empty"]
 
 CILIUM = {"chart": "oci://example.org/charts/cilium", "version": "1.20.1", "release": "network"}
 

@@ -1,7 +1,13 @@
 """Fixtures for programs that run from the manifests and charts of their publishers (`make published`).
 
-`KFS_PUBLISHED` names a folder with these files. If it has a folder `registries`, the nodes get their images as that
-setting describes.
+    sudo make published FILES=../published
+
+The tests create clusters with the lines of the guides. The folder needs:
+
+- the files that the guides name, such as `calico-vxlan.yaml`, and the unpacked charts `cilium` and `cert-manager`
+- `prometheus-operator.yaml`, which is the `bundle.yaml` of its release, and `fluentd-daemonset-forward.yaml`
+
+To use other images, add a folder `registries` as for that setting, and files such as `cilium.values.yaml`.
 """
 
 import os

@@ -64,6 +64,8 @@ def test_machines_join_reboot_and_leave(clusters: Clusters, published: Published
 
 
 def test_weave_net_on_virtual_machines(clusters: Clusters, published: Published) -> None:
-    cluster = clusters.lab(provider="libvirt", workers=1, **read_settings(published, "Weave Net"))
+    """Its file needs `IPALLOC_RANGE` with our default `pod_cidr`."""
+    manifests = [str(published.folder / "weave-daemonset-k8s.yaml")]
+    cluster = clusters.lab(provider="libvirt", workers=1, cni="none", manifests=manifests, **published.registries)
     cluster.apply(timeout_s=3000)
     check(cluster)
