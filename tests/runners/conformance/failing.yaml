@@ -7,7 +7,7 @@
   - When CSIDriver AttachRequired changes from true to false
 "Without its replacement of kube-proxy, Cilium has no host ports. It fails with upstream's components too.":
   - HostPort validates that there is no conflict
-"With Cilium, an `ipBlock` matches no pods. It fails with upstream's components too.":
+"Cilium denies the pod that the second `ipBlock` allows. It fails with upstream's components too.":
   - IP overlapping both IPBlock.CIDR and IPBlock.Except
 "Cilium applies new labels of a pod within 30 s (`identity-max-jitter`). It fails with upstream's components too.":
   - should deny ingress access to updated pod

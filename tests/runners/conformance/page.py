@@ -72,6 +72,8 @@ def _replace_sections(text: str, run: Run, build: Callable[[Run, Attempts, Mappi
         if all(name in attempts or name in excluded for name in names):
             own = {name: attempts[name] for name in names if name not in excluded}
             section = build(run, own, {name: excluded[name] for name in names if name in excluded})
+            if f"## {title}\n" not in text:
+                text = text.replace(f"## {FURTHER}\n", f"## {title}\n\n## {FURTHER}\n")
             before, _, rest = text.partition(f"## {title}\n")
             text = f"{before}## {title}\n\n{section}" + "".join(rest.partition("\n## ")[1:])
     return text

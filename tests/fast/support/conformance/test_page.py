@@ -1,7 +1,10 @@
 """The page about conformance counts the results of each spec, and changes only the sections that are complete."""
 
+from dataclasses import replace
+
 import yaml
 
+from tests.runners.conformance.gateway_api import read_log
 from tests.runners.conformance.page import APPENDIX, PAGE, Run, update_appendix, update_page
 from tests.runners.conformance.run import FAILING, LEFT_OUT
 from tests.runners.conformance.suite import Result, find_reason
@@ -59,3 +62,22 @@ def test_specs_that_need_another_lab_have_their_own_section() -> None:
 def test_no_reason_applies_to_an_ordinary_spec() -> None:
     for file in (FAILING, LEFT_OUT):
         assert not find_reason("[sig-node] Pods should run [NodeConformance]", yaml.safe_load(file.read_text()))
+
+
+def test_a_network_plugin_has_its_own_section_before_the_last_one() -> None:
+    run = replace(build_run("passed", "passed", "failed", "", "passed"), plugin="Weave Net")
+    for before, after in ((PAGE.read_text(), update_page), (APPENDIX.read_text(), update_appendix)):
+        start, _, section = after(before, run).partition("## Specs with Weave Net\n")
+        assert start + "".join(section.partition("## Further specs")[1:]) == before
+    assert "**3 of 4 specs**" in update_page(PAGE.read_text(), run)
+
+
+def test_the_log_of_the_gateway_api_has_one_result_for_each_test() -> None:
+    log = """--- FAIL: TestConformance (9.00s)
+    --- FAIL: TestConformance/H2C (3.50s)
+        --- FAIL: TestConformance/H2C/a_part (3.00s)
+    --- SKIP: TestConformance/Mesh (0.00s)
+    --- PASS: TestConformance/Simple (1.00s)
+"""
+    results = [(result.name.split()[-1], result.outcome) for result in read_log(log, "a.log")]
+    assert results == [("H2C", "failed"), ("Mesh", "skipped"), ("Simple", "passed")]
