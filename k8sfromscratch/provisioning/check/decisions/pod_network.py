@@ -45,6 +45,8 @@ def judge_network(pods: Pods, network: Network, suspects: Collection[str]) -> li
 def _refer_to_plugin(finding: Finding, network: Network) -> Finding:
     """Replaces the advice about services that the cluster does not have."""
     logs = "read the logs of your network plugin" + (f" on {finding.machine}" if finding.machine else "")
+    if finding.remedy == LOWER_MTU:
+        return replace(finding, remedy=f"lower the MTU in your network plugin's settings, or {LOWER_MTU}", service="")
     if finding.service == FLANNEL:
         return replace(finding, remedy=f"{finding.remedy}, or {logs}", service="")
     if finding.service == PROXY and not network.has_kube_proxy:

@@ -48,3 +48,10 @@ def test_the_rules_of_a_plugin_are_no_suspects() -> None:
     chains = ("cali-fw-cali0123", "CILIUM_FORWARD", "WEAVE-NPC", "INPUT")
     ruleset = "table ip filter {\n" + "".join(f"chain {chain} {{\ncounter drop\n}}\n" for chain in chains)
     assert list(list_dropping_rules(ruleset)) == ["ip filter INPUT: counter drop"]
+
+
+def test_the_plugin_may_give_its_pods_a_larger_mtu_than_its_tunnel() -> None:
+    """Canal does so by default."""
+    pods = {name: {"received": {other: ["small"]}, "mtu": 1460} for name, other in ("ab", "ba")}
+    (finding,) = judge_network(pods, Network(has_flannel=False), ())
+    assert finding.remedy.startswith("lower the MTU in your network plugin's settings")
