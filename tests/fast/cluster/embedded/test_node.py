@@ -21,11 +21,12 @@ PROXY = ["kube-proxy", "--kubeconfig=b", "--hostname-override=n", "--cluster-cid
 FLANNEL = ["flanneld", "--kubeconfig-file=b", "--node-name=n", "--public-ip=192.0.2.1"]
 
 
-def test_each_part_has_its_own_flags_and_only_flanneld_is_optional() -> None:
+def test_each_part_has_its_own_flags_and_only_the_kubelet_is_required() -> None:
     flags = NodeFlags.parse([*KUBELET, *PROXY])
     assert (flags.kubelet.kubeconfig, flags.proxy.kubeconfig, flags.flannel) == ("a", "b", None)
-    with pytest.raises(FlagError, match="kube-proxy is missing"):
-        NodeFlags.parse([*KUBELET, *FLANNEL])
+    assert NodeFlags.parse(KUBELET).proxy is None
+    with pytest.raises(FlagError, match="kubelet is missing"):
+        NodeFlags.parse([*PROXY, *FLANNEL])
     with pytest.raises(FlagError, match=r"flanneld: .*max-pods"):
         NodeFlags.parse([*KUBELET, *PROXY, *FLANNEL, "--max-pods=9"])
 

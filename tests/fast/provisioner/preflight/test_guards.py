@@ -54,7 +54,8 @@ unit=kube-apiserver.service:    --etcd-servers=https://192.0.2.9:2379
 overlay=yes
 key=sa.key cdef  -""".splitlines()
     units = frozenset({"kubelet", "kube-proxy", "flanneld"})
-    assert parse_installation(lines, {}) == replace(WORKER, keys={"sa.key": "cdef"}, units=units)
+    settings = {**WORKER.settings, "kube_proxy": "true"}
+    assert parse_installation(lines, {}) == replace(WORKER, keys={"sa.key": "cdef"}, units=units, settings=settings)
     assert parse_installation(["uid=0"], {}) == FRESH
 
 
