@@ -37,6 +37,8 @@
   - Feature:(Networking-Performance|PerformanceDNS|(Regular|Experimental)ResourceUsageTracking)
 "It expects the finalizer with which a cloud's controller deletes its load balancer. Ours, like MetalLB, has nothing to delete.":
   - load balancer cleanup finalizer
+"They need beta versions of an API, which upstream does not serve by default either.":
+  - DynamicResourceAllocation\] with v1beta[12] API
 "It needs kube-proxy's mode iptables.":
   - Feature:KubeProxyNFAcct
 "It needs the API internal.apiserver.k8s.io, which is alpha.":

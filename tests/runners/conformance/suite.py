@@ -15,6 +15,8 @@ DONE = ("passed", "skipped")
 _SPEC = "[It] "
 _ALONE = ("[Serial]", "[Disruptive]")
 _REASON_LENGTH_MAX = 600
+_VERSIONS = re.compile(r" \[\w+: \[[^\]]*\]\]$")
+"""A report adds the releases that a spec needs to its name: `[kubelet: [>=1.33]]`."""
 
 Reasons = Mapping[str, Sequence[str]]
 """Regular expressions for names of specs, by a reason that applies to these specs."""
@@ -64,7 +66,7 @@ def is_serial(name: str) -> bool:
 
 def focus(name: str) -> str:
     """Returns a regular expression in Go's syntax that selects only this spec."""
-    return re.sub(r"([\\.+*?()|\[\]{}^$])", r"\\\1", name) + "$"
+    return re.sub(r"([\\.+*?()|\[\]{}^$])", r"\\\1", _VERSIONS.sub("", name)) + "$"
 
 
 def judge(name: str, case: Case | None, log: str) -> Result:

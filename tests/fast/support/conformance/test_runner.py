@@ -64,3 +64,7 @@ def test_missing_programs_are_named(tmp_path: Path, capsys: pytest.CaptureFixtur
     with pytest.raises(SystemExit):
         main([str(tmp_path)])
     assert "lacks these programs of upstream: kubectl, agnhost" in capsys.readouterr().err
+
+
+def test_a_spec_is_selected_without_the_releases_that_its_report_adds() -> None:
+    assert suite.focus("update [KubeletMinVersion:1.33] [kubelet: [>=1.33]]") == r"update \[KubeletMinVersion:1\.33\]$"
