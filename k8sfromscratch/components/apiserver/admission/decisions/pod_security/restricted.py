@@ -5,7 +5,7 @@ Some checks replace a less strict check of the baseline.
 Source: k8s.io/pod-security-admission/policy.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from k8sfromscratch.components.apiserver.admission.decisions.pod_security.baseline import (
     Check,
@@ -97,6 +97,11 @@ def check_run_as_user(subject: Subject) -> Finding | None:
     return Finding("runAsUser=0", f"{found} must not set runAsUser=0") if found else None
 
 
+def _unless_user_namespace(check: Callable[[Subject], Finding | None]) -> Callable[[Subject], Finding | None]:
+    """Root of a user namespace has no privileges on the node (KEP-127)."""
+    return lambda subject: None if subject.has_user_namespace else check(subject)
+
+
 def check_seccomp(subject: Subject) -> Finding | None:
     found = find_setters(subject, list_bad_seccomp)
     if found:
@@ -128,8 +133,8 @@ RESTRICTED: Mapping[str, Versions] = {
     "capabilities_restricted": {22: check_capabilities, 25: skip_on_windows(check_capabilities)},
     "procMount_restricted": {35: check_proc_mount},
     "restrictedVolumes": {0: check_volumes},
-    "runAsNonRoot": {0: check_run_as_non_root},
-    "runAsUser": {23: check_run_as_user},
+    "runAsNonRoot": {0: check_run_as_non_root, 35: _unless_user_namespace(check_run_as_non_root)},
+    "runAsUser": {23: check_run_as_user, 35: _unless_user_namespace(check_run_as_user)},
     "seccompProfile_restricted": {19: check_seccomp, 25: skip_on_windows(check_seccomp)},
 }
 

@@ -353,3 +353,10 @@ def test_a_stricter_label_returns_warnings_about_existing_pods() -> None:
     ]
     assert validate(view, NAMESPACES, namespace(enforce="baseline"), namespace(enforce="restricted")) == []
     assert validate(view, NAMESPACES, namespace(warn="baseline"), namespace()) == []
+
+
+def test_a_restricted_pod_may_be_root_of_its_user_namespace_since_1_35() -> None:
+    spec = {"containers": [hardened(runAsNonRoot=False, runAsUser=0)], "hostUsers": False}
+    assert findings(spec, "restricted") == ""
+    for refused in (findings(spec, "restricted", 34), findings(spec | {"hostUsers": True}, "restricted")):
+        assert "runAsNonRoot != true" in refused and "runAsUser=0" in refused
