@@ -1,10 +1,12 @@
 """Each plugin works with the lines of its guide, through the life of a cluster on machines with ssh."""
 
 import json
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
+from tests.support.programs import libvirtd
 from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
 from tests.support.provisioner.clusters.machine_state import compare, read_state
 from tests.support.published import Published
@@ -63,9 +65,9 @@ def test_machines_join_reboot_and_leave(clusters: Clusters, published: Published
     assert [line for line in left if line[0] == "+" and not line.startswith(host_paths)] == []
 
 
-def test_weave_net_on_virtual_machines(clusters: Clusters, published: Published) -> None:
-    """Its file needs `IPALLOC_RANGE` with our default `pod_cidr`."""
-    manifests = [str(published.folder / "weave-daemonset-k8s.yaml")]
-    cluster = clusters.lab(provider="libvirt", workers=1, cni="none", manifests=manifests, **published.registries)
-    cluster.apply(timeout_s=3000)
-    check(cluster)
+def test_weave_net_on_virtual_machines(published: Published, tmp_path: Path) -> None:
+    with libvirtd.running(tmp_path), ExitStack() as cleanup:
+        settings = read_settings(published, "Weave Net")
+        cluster = Clusters(cleanup).lab(provider="libvirt", workers=1, backups=False, **settings)
+        cluster.apply(timeout_s=3000)
+        check(cluster)
