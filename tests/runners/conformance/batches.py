@@ -1,7 +1,8 @@
 """Runs specs in batches, several at a time, and records the results of each batch as soon as they are known.
 
-specs without [Serial] ─► N batches at a time ─┐
-specs with [Serial]    ─► one batch at a time ─┴─► failures once more, each in its own process
+most specs           ─► N batches at a time    ─┐
+specs of autoscaling ─► two for each processor ─┤
+specs with [Serial]  ─► one batch at a time    ─┴─► failures once more, each in its own process
 """
 
 import asyncio
@@ -39,7 +40,9 @@ class Runner:
         mixed = [name for name in names if not suite.is_serial(name)]
         # Neighbors in the list need the same controllers and images. A fixed order mixes them for an even load.
         random.Random(1).shuffle(mixed)
-        results = await self._run_some(mixed, BATCH_SIZE, at_once)
+        loading = [name for name in mixed if suite.needs_processors(name)]
+        results = await self._run_some([name for name in mixed if name not in loading], BATCH_SIZE, at_once)
+        results += await self._run_some(loading, 1, min(at_once, 2 * len(os.sched_getaffinity(0))))
         results += await self._run_some([name for name in names if suite.is_serial(name)], BATCH_SIZE, 1)
         failed = [result.name for result in results if result.outcome not in suite.DONE and repeats_failures]
         again = {result.name: result for result in await self._run_some(failed, 1, 1)}

@@ -18,7 +18,7 @@ SIDECARS = (
     "snapshot-controller",
 )
 """These are static, and alone in their images."""
-SERVERS = ("hostpathplugin", "regression-issue-74839", "sample-apiserver")
+SERVERS = ("hostpathplugin", "regression-issue-74839", "sample-apiserver", "sample-device-plugin")
 CONSUMERS = {"consumer": "resource-consumer", "consume-cpu/consume-cpu": "consume-cpu"}
 """The programs that cause load for autoscalers, by their paths in the image."""
 PROGRAMS = ("agnhost", "coredns", "nfs-provisioner", "nnp", *CONSUMERS.values(), *SERVERS, *SIDECARS)

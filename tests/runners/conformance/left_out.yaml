@@ -10,6 +10,8 @@
   - \[(Alpha|Beta)\]
 "They need a kernel with SCTP, which the lab's host lacks.":
   - Feature:SCTPConnectivity
+"They read an OOM score below 0, which needs CAP_SYS_RESOURCE. The lab's host lacks it.":
+  - guaranteed qos - 1 container with resize policy .* (cpu & mem restart|cpu restart resizing cpu|mem restart resizing (cpu &|mem))
 "They need nodes with Windows.":
   - Feature:Windows
   - Microsoft-Windows-Security-SPP

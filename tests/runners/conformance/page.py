@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners.conformance import gateway_api, nfs, selection
-from tests.runners.conformance.suite import CONFORMANCE, DONE, Reasons, Result, find_reason
+from tests.runners.conformance.suite import AUTOSCALING, CONFORMANCE, DONE, Reasons, Result, find_reason
 
 PAGE = ROOT / "docs" / "conformance.md"
 APPENDIX = ROOT / "docs" / "appendix" / "skipped_specs.md"
@@ -19,12 +19,16 @@ SECTIONS: Reasons = {
     "Specs of NetworkPolicies": [selection.POLICIES],
     "Specs of load balancers": [r"\[Feature:LoadBalancer\]"],
     "Specs of dual stack": [selection.DUAL_STACK],
-    "Specs of autoscaling": [r"\[sig-autoscaling\]"],
+    "Specs of autoscaling": [re.escape(AUTOSCALING)],
+    "Specs of resizing pods": [r"\[Feature:InPlacePodVerticalScaling\]"],
+    "Specs with containerd 2": [selection.CONTAINERD_2],
+    "Specs of bootstrap tokens": [selection.BOOTSTRAP_TOKENS],
     "Specs of dynamic resource allocation": [r"\[Feature:DynamicResourceAllocation\]"],
     "Specs of other features": [r"^\[sig-(?!storage).*\[Feature:"],
     "Specs for the class `shared`": [r"\[Driver: shared\]"],
     "Specs with upstream's CSI sidecars": ["CSI Mock", "MutableCSINodeAllocatableCount", "Volume metrics"],
     "Specs with NFS": [nfs.SPECS],
+    "Specs of further features of storage": [r"\[Feature:"],
     FURTHER: [""],
 }
 """Regular expressions for the names of each section's specs. A spec belongs to the first section that matches."""

@@ -11,6 +11,7 @@ from tests.support.provisioner.lab.fixtures import Lab
 POLICIES = r"\[Feature:NetworkPolicy\]"
 DUAL_STACK = r"\[Feature:IPv6DualStack\]"
 BOOTSTRAP_TOKENS = r"\[Feature:BootstrapTokens\]"
+CONTAINERD_2 = r"\[Feature:(SupplementalGroupsPolicy|UserNamespacesSupport)\]"
 OF_PLUGINS = rf"^\[sig-network\].*({re.escape(CONFORMANCE)}|{POLICIES})"
 """Matches the specs that judge a network plugin."""
 
@@ -32,3 +33,9 @@ def list_impossible(lab: Lab) -> Iterator[tuple[str, str]]:
         yield DUAL_STACK, "`ip_families: ipv4,ipv6`"
     if not lab.spec.kubeadm_join:
         yield BOOTSTRAP_TOKENS, "`kubeadm_join: true`"
+    if not all(_has_containerd_2(lab.get("node", name)) for name in lab.workers):
+        yield CONTAINERD_2, "containerd 2 on its workers"
+
+
+def _has_containerd_2(node: dict) -> bool:
+    return bool(re.match(r"containerd://v?[2-9]", node["status"]["nodeInfo"]["containerRuntimeVersion"]))

@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass
 from tests.runners.conformance.junit import Case
 
 CONFORMANCE = "[Conformance]"
+AUTOSCALING = "[sig-autoscaling]"
 DONE = ("passed", "skipped")
 _SPEC = "[It] "
 _ALONE = ("[Serial]", "[Disruptive]")
@@ -62,6 +63,11 @@ def select_specs(names: Iterable[str], left_out: Reasons) -> list[str]:
 def is_serial(name: str) -> bool:
     """Returns whether a spec disturbs others, and must run alone."""
     return any(tag in name for tag in _ALONE)
+
+
+def needs_processors(name: str) -> bool:
+    """Returns whether a spec causes load for several minutes, and fails if it gets less than it wants."""
+    return AUTOSCALING in name and not is_serial(name)
 
 
 def focus(name: str) -> str:
