@@ -41,12 +41,13 @@ def plan(clone: Path) -> tuple[Group, ...]:
     """Returns the groups. Vagrant's machines are emulated on every host, so that each host runs the same tests."""
     applications = run_pytest("their tasks", 20, "tests/release/applications")
     three_masters = build_lab_variables("nspawn", "kfsap", "10.70.0.0/24", clone) | {"LAB_MASTERS": "3"}
-    upgrade = run_pytest("from the last release", 8, "tests/release/upgrade")
+    upgrade = run_pytest("from earlier releases", 20, "tests/release/upgrade")
     wheel = run_pytest("builds and installations", 6, "tests/release/install")
     in_parallel = ("--numprocesses=3",)
     console = run_pytest("in a browser", 2, "tests/release/console", options=(*in_parallel, "--dist=loadfile"))
     examples = run_pytest("their own tests", 2, "tests/release/examples", options=in_parallel)
     shop = run_pytest("its nightly tests, from the wheel", 5, "tests/release/shop")
+    losses = run_pytest("a namespace and a machine", 5, "tests/release/user_data")
     return (
         Group("ci", (Step(".ci/run", (".ci/run",), 25), LAB_DOWN)),
         Group("tools", (Step("make long-test-tools", ("make", "long-test-tools"), 1),)),
@@ -55,6 +56,7 @@ def plan(clone: Path) -> tuple[Group, ...]:
         Group("shop", (shop,), {"LAB_NAME": "kfsh", "LAB_MACHINE_CIDR": "10.94.0.0/24"}),
         Group("wheel", (wheel,)),
         Group("upgrade", (upgrade,)),
+        Group("restores", (losses,)),
         Group("applications", run_in_lab(applications), three_masters),
         build_vagrant_group("qemu", clone, CI_LAB_TESTS),
     )

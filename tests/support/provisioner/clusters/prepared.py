@@ -20,15 +20,23 @@ def in_database(cluster: Cluster, command: str) -> str:
     return cluster.kubectl("exec", "db-0", "--", "sh", "-c", command).strip()
 
 
-def prepare_and_save(cluster: Cluster) -> None:
-    """Afterwards, the cluster differs from its snapshot."""
+def prepare(cluster: Cluster) -> None:
     manifest = database("db")
     manifest["spec"]["replicas"] = 1
     cluster.kubectl("apply", "--filename=-", stdin=json.dumps(manifest))
     cluster.kubectl("create", "secret", "generic", "password", "--from-literal=word=saved")
     in_database(cluster, "echo saved >/data/value")
     cluster.kfs("ssh", "master-1", "echo 192.0.2.7 saved.example >>/etc/hosts")
+
+
+def prepare_and_save(cluster: Cluster) -> None:
+    """Afterwards, the cluster differs from its snapshot."""
+    prepare(cluster)
     cluster.kfs("snapshot", "save", SNAPSHOT, "--yes")
+    change(cluster)
+
+
+def change(cluster: Cluster) -> None:
     assert in_database(cluster, "cat /data/value; echo changed >/data/value") == "saved"
     cluster.kubectl("delete", "secret", "password")
     cluster.kubectl("create", "configmap", "later")

@@ -24,12 +24,19 @@ def create_with_last_release(cluster: Any, directory: Path) -> None:
 
     The variable KFS_UPGRADE_FROM names another commit.
     """
-    checkout = directory / "last-release"
-    clone_commit(ROOT, os.environ.get("KFS_UPGRADE_FROM") or find_last_release(ROOT), checkout)
-    own_program = cluster.program
-    use_wheel(cluster, directory / "last-release-venv", "provisioner", checkout)
-    try:
+    with using_commit(cluster, directory, os.environ.get("KFS_UPGRADE_FROM") or find_last_release(ROOT)):
         cluster.apply()
+
+
+@contextmanager
+def using_commit(cluster: Any, directory: Path, commit: str) -> Iterator[None]:
+    """Lets `kfs cluster` run from the wheel of a commit of this repository."""
+    checkout = directory / "earlier"
+    clone_commit(ROOT, commit, checkout)
+    own_program = cluster.program
+    use_wheel(cluster, directory / "earlier-venv", "provisioner", checkout)
+    try:
+        yield
     finally:
         cluster.program = own_program
 

@@ -1,0 +1,39 @@
+"""With default settings, PostgreSQL's data survive a wrong command and a lost machine."""
+
+import re
+
+import pytest
+
+from tests.support.provisioner.clusters.database_cluster import Shop
+from tests.support.provisioner.clusters.fixtures import clusters as clusters
+
+pytestmark = pytest.mark.timeout(1800)
+
+
+@pytest.fixture(scope="module")
+def shop(clusters, tmp_path_factory):
+    return Shop(clusters, tmp_path_factory.mktemp("shop"))
+
+
+def test_a_deleted_namespace_returns_with_all_rows(shop):
+    shop.back_up()
+    rows = shop.transact()
+    shop.cluster.kubectl("delete", "namespace", "shop")
+    shop.restore("--namespace=shop")
+    assert shop.verify("db") == rows
+
+
+def test_the_database_of_a_lost_machine_returns_on_another_one(shop):
+    cluster = shop.cluster
+    rows = shop.transact()
+    shop.back_up()
+    shop.transact()
+    shop.machines.power_off("worker-1")
+    cluster.write(workers=[shop.machines.listed("worker-2")])
+    refused = cluster.kfs("apply", "--prune", status=1)
+    assert re.search(
+        r"its backup is \d+ \w+ old.*kfs cluster restore --claim shop/data-db-0", refused.stdout + refused.stderr
+    )
+    shop.restore("--claim=shop/data-db-0")
+    cluster.apply("--prune")
+    assert shop.verify("db") == rows
