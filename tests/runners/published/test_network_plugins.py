@@ -68,6 +68,7 @@ def test_machines_join_reboot_and_leave(clusters: Clusters, published: Published
 def test_weave_net_on_virtual_machines(published: Published, tmp_path: Path) -> None:
     with libvirtd.running(tmp_path), ExitStack() as cleanup:
         settings = read_settings(published, "Weave Net")
+        settings["manifests"][0]["timeout_s"] = 1200  # emulated machines need four minutes for its start
         cluster = Clusters(cleanup).lab(provider="libvirt", workers=1, backups=False, **settings)
         cluster.apply(timeout_s=3000)
         check(cluster)
