@@ -14,6 +14,7 @@ from pyinfra.context import host
 from k8sfromscratch.components.backup.config import AgentFlags, BackupFlags
 from k8sfromscratch.core.backup_status import FILE as STATUS
 from k8sfromscratch.machine_tool.layout import (
+    BACKUP_AGENT_KEY,
     BACKUP_PORT,
     KEYS,
     KUBERNETES,
@@ -39,7 +40,6 @@ from k8sfromscratch.provisioning.paths import read_user_text
 NAME = "kfs-backup"
 AGENT = "kfs-backup-agent"
 DIRECTORY = f"{KUBERNETES}/backup"
-AGENT_KEY = f"{KUBERNETES}/backup-agent.key"
 TIMER = f"{UNITS}/{NAME}.timer"
 SOCKET = f"{UNITS}/{AGENT}.socket"
 
@@ -88,7 +88,7 @@ def _describe_store(machine: Machine, setting: Backups) -> tuple[dict[str, Any],
 
 def _install_agent(machine: Machine, store: dict[str, Any], inputs: list[File]) -> None:
     """Each start reads the files again, so they are no inputs of the unit."""
-    key = File(AGENT_KEY, machine.pki.derive_agent_key(machine))
+    key = File(BACKUP_AGENT_KEY, machine.pki.derive_agent_key(machine))
     flags = AgentFlags(key_file=key.path, container_runtime_endpoint=machine.runtime_endpoint, **store)
     agent = service(AGENT, python=PYTHON, argv=flags.argv(), ca_file=machine.ca_file)
     triggered_service(
@@ -168,6 +168,6 @@ def _removed_agent(machine: Machine) -> Commands:
         machine.announce("delete", f"{AGENT}.socket", "the stored backups remain")
         yield Steps(
             f"systemctl --quiet disable --now {AGENT}.socket",
-            f"rm -f {AGENT_KEY} {UNITS}/{AGENT}.service {SOCKET}",
+            f"rm -f {BACKUP_AGENT_KEY} {UNITS}/{AGENT}.service {SOCKET}",
             "systemctl daemon-reload",
         )

@@ -51,6 +51,7 @@ TRIGGERS = (".timer", ".socket")
 
 KUBERNETES = "/etc/kubernetes"
 PKI = f"{KUBERNETES}/pki"
+BACKUP_AGENT_KEY = f"{KUBERNETES}/backup-agent.key"
 KEYS = f"{KUBERNETES}/keys.json"
 """A master's copy of the cluster's keys, which only root can read."""
 ENCRYPTION = f"{KUBERNETES}/encryption.yaml"

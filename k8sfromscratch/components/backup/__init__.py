@@ -5,5 +5,5 @@
     keys, cluster file ──────────────┴─► `archive` (tar, gzip, age) ─► `stores` (directory or S3) ─► delete old ones
 
 The archive names the copy of each volume, and has the key of their repositories. A master has only the archive's public
-keys. `provisioning.backups` reads and restores them.
+keys. `provisioning.backups` reads and restores them, and runs `hand_over` before a machine with repositories leaves.
 """

@@ -9,17 +9,17 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, TypeVar
 
-from pydantic import BaseModel, ValidationError
+from pydantic import BaseModel, Field, RootModel, ValidationError
 
 from k8sfromscratch.component_base.tls.lenient import create_default_context
 from k8sfromscratch.components.backup.agent.copy_job import Order, Result
+from k8sfromscratch.components.backup.agent.repositories import FILE_BYTES_MAX
 from k8sfromscratch.components.backup.errors import BackupError
 from k8sfromscratch.components.backup.restic import Login
 from k8sfromscratch.core.lifecycle.volume_copies import ADMINISTRATOR, issue_ticket
 
 SILENCE_S = 30
 """An agent that works sends a line break more often."""
-ANSWER_BYTES_MAX = 16 * 2**20
 TICKET_S = 6 * 3600
 """Longer than a job, and than any difference between working clocks."""
 THREADS = 32
@@ -30,6 +30,14 @@ class Status(BaseModel):
     room_bytes: int
     files: dict[str, int]
     repositories: list[str]
+
+
+class _Part(BaseModel):
+    name: str = Field(pattern="^[0-9a-f]{64}$")
+    size: int
+
+
+_Parts = RootModel[list[_Part]]
 
 
 @dataclass(frozen=True)
@@ -59,6 +67,20 @@ class Agent:
     def has_files(self, repository: str, kind: str) -> bool:
         return self._request("GET", f"/{repository}/{kind}/") != b"[]"
 
+    def list_parts(self, repository: str, kind: str) -> dict[str, int]:
+        """Returns the size in bytes of each file in a folder of the repository."""
+        parts = self._parse(_Parts, self._request("GET", f"/{repository}/{kind}/"))
+        return {part.name: part.size for part in parts.root}
+
+    def read_part(self, repository: str, path: str) -> bytes:
+        if (content := self._request("GET", f"/{repository}/{path}")) is None:
+            raise BackupError(f"{self.name} has lost the file {repository}/{path}")
+        return content
+
+    def write_part(self, repository: str, path: str, content: bytes) -> None:
+        if self._request("POST", f"/{repository}/{path}", content) is None:
+            raise BackupError(f"{self.name} has not stored the file {repository}/{path}")
+
     def delete_repository(self, repository: str) -> None:
         self._request("DELETE", f"/{repository}/")
 
@@ -78,7 +100,7 @@ class Agent:
         try:
             connection.request(method, path, body, {"Authorization": f"Basic {login}", **(headers or {})})
             response = connection.getresponse()
-            content = response.read(ANSWER_BYTES_MAX)
+            content = response.read(FILE_BYTES_MAX)
         except (OSError, http.client.HTTPException) as error:
             raise BackupError(f"{self.name} does not respond on port {self.port} ({error})") from error
         finally:

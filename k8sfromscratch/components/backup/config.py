@@ -1,5 +1,7 @@
 """Flags of the program that makes a backup on a master, and of each machine's agent."""
 
+from pydantic import BaseModel
+
 from k8sfromscratch.component_base.flags import Flags, flag
 
 
@@ -44,3 +46,19 @@ class AgentFlags(StoreFlags):
     volumes_dir: str = flag("/var/lib/k8sfromscratch/volumes", description="directory with the node's local volumes")
     container_runtime_endpoint: str = flag("", description="socket of the runtime, for the commands before a backup")
     scratch_dir: str = flag("/var/lib/k8sfromscratch/backup-agent", description="for restic's temporary files")
+
+
+class HandOver(BaseModel):
+    """The input of `hand_over`. The first three fields describe the machine that leaves."""
+
+    name: str
+    address: str
+    key: str
+    """That of its agent. A rotation may have left the machine out."""
+    holders: dict[str, str]
+    """The addresses of the machines that may store copies, by their names."""
+    nodes: dict[str, str]
+    """The node of each local volume."""
+    port: int
+    keys_file: str
+    ca_file: str

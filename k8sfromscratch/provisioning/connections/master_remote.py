@@ -4,12 +4,14 @@ A worker's `Remote` lacks these methods, so no procedure can take a worker's ans
 """
 
 import base64
+import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
+from k8sfromscratch.components.backup.config import HandOver
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.connections import installation
@@ -18,7 +20,7 @@ from k8sfromscratch.provisioning.connections.diagnosis_calls import EXAMINE_S
 from k8sfromscratch.provisioning.connections.installation import MasterInstallation
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import checking_answer
-from k8sfromscratch.provisioning.connections.volume_calls import CHUNK_MIB
+from k8sfromscratch.provisioning.connections.volume_calls import CHUNK_MIB, FETCH_S
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, archive, build_write_commands
 from k8sfromscratch.provisioning.model.decisions.observations import Examination, PodTestPlan, PodTestResult
@@ -153,6 +155,12 @@ class MasterRemote(ApiCalls, Remote):
 
     def use_staged_data(self) -> None:
         self._shell.run_step("use_staged_data")
+
+    @checking_answer
+    def hand_over_copies(self, request: HandOver) -> dict[str, str]:
+        """Returns the new holder of each volume's scheduled copies."""
+        command = f"{layout.PYTHON} -m k8sfromscratch.components.backup.hand_over"
+        return dict(json.loads(self._shell.run(command, stdin=request.model_dump_json(), timeout_s=FETCH_S)))
 
     def block_deployments(self) -> None:
         self._shell.run_step("block_deployments")

@@ -23,6 +23,7 @@ from k8sfromscratch.provisioning.keys.key_copies import (
 )
 from k8sfromscratch.provisioning.members.etcd_steps import ROTATE, converge, report_step
 from k8sfromscratch.provisioning.members.reset import reset_machine
+from k8sfromscratch.provisioning.members.stored_copies import hand_over_copies
 from k8sfromscratch.provisioning.model.decisions.topology import Action, Role, Step
 from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, read_known
 
@@ -32,6 +33,7 @@ CERTIFICATES = ("kubelet-{}.crt", "kubelet-server-{}.crt", "apiserver-{}.crt", "
 
 
 def perform(cluster: ObservedCluster, steps: Sequence[Step]) -> None:
+    _keep_backups(cluster, steps)
     if leaving := {step.name for step in steps if step.action in (Action.REVOKE, Action.DEMOTE, Action.CLEAN)}:
         gone = [machine for machine in cluster.topology.machines if machine.name in leaving]
         record_departure(
@@ -45,6 +47,15 @@ def perform(cluster: ObservedCluster, steps: Sequence[Step]) -> None:
         else:
             _perform(cluster, step)
             report_step(cluster.deployment, step)
+
+
+def _keep_backups(cluster: ObservedCluster, steps: Sequence[Step]) -> None:
+    """A machine whose node is gone has done this in an interrupted run, and may have no agent any more."""
+    cleaned = {(step.name, step.address) for step in steps if step.action is Action.CLEAN}
+    nodes = {node.name for node in cluster.topology.nodes}
+    for machine in cluster.topology.select(Role.FORMER):
+        if (machine.name, machine.address) in cleaned and machine.is_read and machine.name in nodes:
+            hand_over_copies(cluster, _get_api(cluster), machine.name, machine.address)
 
 
 def _require_removal(cluster: ObservedCluster, step: Step) -> None:

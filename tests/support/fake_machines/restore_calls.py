@@ -8,12 +8,13 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.api.objects import annotations_of, key_of
 from k8sfromscratch.api.volume_fields import LOCAL_NODE
+from k8sfromscratch.components.backup.config import HandOver
 from k8sfromscratch.components.backup.restic import Login
-from k8sfromscratch.core.lifecycle.volume_copies import Copy, find_right
+from k8sfromscratch.core.lifecycle.volume_copies import Copy, find_right, select_holder
 from k8sfromscratch.machine_tool.api import Object
+from k8sfromscratch.machine_tool.layout import BACKUP_AGENT_KEY
 from k8sfromscratch.provisioning.connections.volume_calls import Deleted
 from k8sfromscratch.provisioning.model.sections.storage import DIRECTORY
-from k8sfromscratch.roles.backup import AGENT_KEY
 from tests.support.fake_machines.machine_calls import changing, reading
 from tests.support.fake_machines.repair_calls import RepairCalls
 from tests.support.fake_machines.store import build_volume_object
@@ -30,10 +31,23 @@ class RestoreCalls(RepairCalls):
         holder = self._world.find_host(urlsplit(login.url).hostname)
         if (
             not holder.responds
-            or find_right(holder.files[AGENT_KEY], login.user, login.ticket, copy.repository, 0) != "read"
+            or find_right(holder.files[BACKUP_AGENT_KEY], login.user, login.ticket, copy.repository, 0) != "read"
         ):
             raise self._fail("restic restore: unable to open the repository")
         self._host.uploaded[name] = holder.files[locate_copy(copy)].encode()
+
+    @changing
+    def hand_over_copies(self, request: HandOver) -> dict[str, str]:
+        source = self._world.find_host(request.address)
+        hosts = {name: self._world.find_host(address) for name, address in request.holders.items()}
+        rooms = {name: 1 for name, host in hosts.items() if host.responds and BACKUP_AGENT_KEY in host.files}
+        moved = {}
+        for path in (path for path in source.files if path.startswith(f"{DIRECTORY}/volumes-")):
+            volume = path.split("/")[-3]
+            if not (target := select_holder(request.nodes.get(volume, ""), "", rooms)):
+                raise self._fail(f"no machine accepts those of {volume}")
+            hosts[target].files[path], moved[volume] = source.files[path], target
+        return moved
 
     @reading
     def take_volume_snapshots(self, names: Sequence[str]) -> set[str]:

@@ -11,6 +11,7 @@ from k8sfromscratch.provisioning.backups.saved_parts import SavedClaim, SavedPar
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from tests.support.checks.error_codes import naming
+from tests.support.fake_machines import restore_calls
 from tests.support.fake_machines.restore_calls import locate_copy
 from tests.support.fake_machines.site import NEXT_RELEASE
 from tests.support.fake_machines.store import build_volume_object
@@ -120,3 +121,27 @@ def test_no_rollback_strands_a_volume(site):
     site.apply()
     site["worker-1"].stranded_volumes = ("db",)
     refuse(site, naming(Code.VOLUME_AT_RISK, "db on worker-1"), partial(site.run, tasks.rollback))
+
+
+def leave_with_a_copy(site):
+    site["worker-2"].files[locate_copy(COPY)] = site["master-1"].files.pop(locate_copy(COPY))
+    site.list_machines("master-1", "worker-1")
+
+
+def test_a_copy_outlasts_the_machine_that_has_stored_it(site, restore):
+    leave_with_a_copy(site)
+    site.apply(prune=True)
+    assert "The backups of volumes that worker-2 has stored are now on master-1" in site.notes
+    site["worker-2"].is_on = False
+    restore()
+    assert site["worker-1"].volumes == {"db": b"saved"}
+
+
+def test_a_machine_whose_copies_cannot_move_needs_consent(site, restore, monkeypatch):
+    leave_with_a_copy(site)
+    monkeypatch.setattr(restore_calls, "select_holder", lambda *_: None)
+    with pytest.raises(ProvisioningError, match=naming(Code.VOLUME_AT_RISK, "worker-2 stays")):
+        site.apply(prune=True)
+    assert "worker-2" in site.store.nodes and not is_cordoned(site)
+    site.apply(prune=True, discard_volumes=True)
+    assert "worker-2" not in site.store.nodes

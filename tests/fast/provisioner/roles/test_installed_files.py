@@ -15,8 +15,7 @@ import pytest
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.machine_tool.api import read_manifests
-from k8sfromscratch.machine_tool.layout import KEYS, MANIFESTS
-from k8sfromscratch.roles.backup import AGENT_KEY
+from k8sfromscratch.machine_tool.layout import BACKUP_AGENT_KEY, KEYS, MANIFESTS
 from tests.fast.provisioner.roles.configurations import CONFIGURATIONS, Deploy
 
 RECORDS = Path(__file__).with_name("installed")
@@ -39,7 +38,7 @@ def install(name: str, deploy: Deploy) -> Cluster:
         host.name: {
             mask(path)[0]: [
                 " ".join(host.modes.get(path, ["program"])),
-                *mask("" if path in (KEYS, AGENT_KEY) else content),
+                *mask("" if path in (KEYS, BACKUP_AGENT_KEY) else content),
             ]
             for path, content in sorted(host.files.items())
             if not path.startswith(("/opt", "/var"))
