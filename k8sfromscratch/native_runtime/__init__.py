@@ -18,4 +18,18 @@ A container is a process that the kernel shows only a part of the machine. Read 
     run                runs the container of `kfs run`
 
 `image_archive` reads the archives of Docker and other tools. The lab uses it too.
+
+Containers and images are input of strangers, and the runtime is root. These rules protect the machine:
+
+- A path that a container can change is opened relative to the container's root, by a function of the kernel that never
+  leaves it (`linux.beneath`).
+- Digests become paths and URLs, so one parser checks all documents of an image
+  (`documents`). Only SHA-256 is supported.
+- A registry can refer only to HTTP and HTTPS servers. A registry with HTTPS must also provide its tokens with HTTPS.
+- The runtime mounts only in the container's namespace. No mount remains on the machine, not even after a crash. Only
+  images that a client of CRI requests as volumes are mounted on the machine, until their sandbox is removed.
+- No mount except a few files in `/dev` opens devices. A container therefore cannot reach a disk through a device file
+  that it creates, unless it is privileged.
+- The runtime executes Python from a read-only mount, and loads no module after it has entered a container. A container
+  cannot change the programs of the machine through `/proc/self/exe`.
 """

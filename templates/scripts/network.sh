@@ -43,7 +43,7 @@ remove_plugin() {
             case $link in $pattern) [ ! -e "/sys/class/net/$link" ] || ip link delete "$link" || echo "kept: the device $link" ;; esac
         done
     done
-    for family in -4 -6; do
+    for family in -4 $([ ! -e /proc/net/if_inet6 ] || echo -6); do
         ip $family route flush proto 80  # Calico's
         ip $family rule show | sed -n 's/^\([0-9]*\):.* lookup \(200[45]\).*/\1 \2/p' | while read -r priority table; do
             ip $family rule delete priority "$priority" lookup "$table"  # Cilium's

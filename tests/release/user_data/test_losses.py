@@ -1,4 +1,4 @@
-"""With default settings, PostgreSQL's data survive a wrong command and a lost machine."""
+"""With default settings, PostgreSQL's data survive a machine that leaves, a wrong command and a lost machine."""
 
 import re
 
@@ -13,6 +13,25 @@ pytestmark = pytest.mark.timeout(1800)
 @pytest.fixture(scope="module")
 def shop(clusters, tmp_path_factory):
     return Shop(clusters, tmp_path_factory.mktemp("shop"))
+
+
+def test_the_copies_outlast_the_machine_that_has_stored_them(shop):
+    cluster = shop.cluster
+    rows = shop.transact()
+    cluster.ssh("master-1", "systemctl stop kfs-backup-agent.socket")  # so worker-2 gets them
+    shop.back_up()
+    cluster.ssh("master-1", "systemctl start kfs-backup-agent.socket")
+    shop.transact()
+    workers = cluster.values["workers"]
+    cluster.write(workers=workers[:1])
+    assert "that worker-2 has stored are now on master-1" in str(cluster.apply("--prune")["notices"])
+    shop.restore("--claim=shop/data-db-0")
+    assert shop.verify("db") == rows
+
+    cluster.write(workers=workers)
+    cluster.apply()
+    cluster.ssh("master-1", "systemctl stop kfs-backup.timer")
+    shop.load_image(shop.machines)
 
 
 def test_a_deleted_namespace_returns_with_all_rows(shop):
