@@ -6,8 +6,9 @@
   - gce-localssd
 "They test storage drivers other than ours, each with all patterns of volumes.":
   - (In-tree|CSI) Volumes .*\[Driver
-"They need a feature gate that is not stable yet.":
-  - \[(Alpha|Beta)\]
+"They need a feature gate that is off by default in Kubernetes 1.37.":
+  - FeatureGate:(CSIVolumeHealth|ContainerStopSignals|CoordinatedLeaderElection|DRAResourcePoolStatus|GenericWorkload)\]
+  - FeatureGate:PodLogsQuerySplitStreams\]
 "They need a kernel with SCTP, which the lab's host lacks.":
   - Feature:SCTPConnectivity
 "They read an OOM score below 0, which needs CAP_SYS_RESOURCE. The lab's host lacks it.":
@@ -50,12 +51,13 @@
 "It needs a cluster of kind.":
   - Feature:Kind\]
 "It needs volumes of the type gitRepo, which upstream has turned off.":
-  - Feature:OffByDefault
+  - (?i)git ?_?repo.*Feature:OffByDefault
 "They stop or restart nodes and components over SSH, or upstream marks them as flaky.":
   - \[(Disruptive|Flaky)\]
 "They need SSH from the suite to the nodes.":
   - SSH should SSH
   - crictl should
+  - NodeLogQuery\] should return the kubelet logs since
   - Flexvolumes
 "They need a kernel with AppArmor.":
   - AppArmor load

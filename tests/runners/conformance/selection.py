@@ -11,6 +11,8 @@ from tests.support.provisioner.lab.fixtures import Lab
 POLICIES = r"\[Feature:NetworkPolicy\]"
 DUAL_STACK = r"\[Feature:IPv6DualStack\]"
 BOOTSTRAP_TOKENS = r"\[Feature:BootstrapTokens\]"
+POD_COLLECTOR = r"\[Feature:PodGarbageCollector\]"
+NO_INGRESS = "if no default IngressClass"
 CONTAINERD_2 = r"\[Feature:(SupplementalGroupsPolicy|UserNamespacesSupport)\]"
 OF_PLUGINS = rf"^\[sig-network\].*({re.escape(CONFORMANCE)}|{POLICIES})"
 """Matches the specs that judge a network plugin."""
@@ -33,6 +35,10 @@ def list_impossible(lab: Lab) -> Iterator[tuple[str, str]]:
         yield DUAL_STACK, "`ip_families: ipv4,ipv6`"
     if not lab.spec.kubeadm_join:
         yield BOOTSTRAP_TOKENS, "`kubeadm_join: true`"
+    if "--terminated-pod-gc-threshold=100" not in lab.spec.controller_manager_flags:
+        yield POD_COLLECTOR, "`controller_manager_flags: --terminated-pod-gc-threshold=100`"
+    if lab.spec.addons.ingress:
+        yield NO_INGRESS, "`addons: {ingress: false}`"
     if not all(_has_containerd_2(lab.get("node", name)) for name in lab.workers):
         yield CONTAINERD_2, "containerd 2 on its workers"
 
