@@ -155,6 +155,14 @@ class Measurements:
         )
         self.started_pods = Counter("kubelet_started_pods", "Attempts to create a sandbox.", **more)
         self.failed_pods = Counter("kubelet_started_pods_errors", "Failed attempts to create a sandbox.", **more)
+        self.started_isolated_pods = Counter(
+            "kubelet_started_user_namespaced_pods", "Attempts to create a sandbox with a user namespace.", **more
+        )
+        self.failed_isolated_pods = Counter(
+            "kubelet_started_user_namespaced_pods_errors",
+            "Failed attempts to create such a sandbox, or to start one of its containers for the first time.",
+            **more,
+        )
         self.started_containers = Counter(
             "kubelet_started_containers", "Attempts to start a container.", ["container_type"], **more
         )

@@ -123,6 +123,7 @@ class PodActions:
         context.measurements.started_pods.inc()
         try:
             if spec.has_user_namespace(pod):
+                context.measurements.started_isolated_pods.inc()
                 require_user_namespaces(await self._find_features(pod))
             config = self._sandbox_config(pod, attempt, self._find_runtime_class(pod))
             for message in describe_omitted_dns(pod, self._read_dns()):
@@ -133,6 +134,8 @@ class PodActions:
             await context.runtime.run_sandbox(config)
         except (ConfigError, RuntimeFailure, OSError) as error:
             context.measurements.failed_pods.inc()
+            if spec.has_user_namespace(pod):
+                context.measurements.failed_isolated_pods.inc()
             context.events.event(pod, "Warning", "FailedCreatePodSandBox", f"Failed to create pod sandbox: {error}")
             raise StepFailed(f"sandbox: {error}") from error
 
@@ -172,6 +175,8 @@ class PodActions:
         except StepFailed as error:
             if error.waiting is not None:
                 self._context.measurements.failed_containers.labels(kind, error.waiting.reason).inc()
+            if spec.has_user_namespace(pod) and not action.attempt:
+                self._context.measurements.failed_isolated_pods.inc()
             raise
 
     async def _start_container(self, pod: Object, runtime: PodRuntime, action: StartContainer) -> None:
