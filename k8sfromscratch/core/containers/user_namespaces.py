@@ -9,13 +9,17 @@ An administrator restricts the IDs with a line for the user `kubelet` in /etc/su
 """
 
 import json
+import zlib
 from collections.abc import Collection
+from itertools import chain
 
 from k8sfromscratch.core.containers.environment import ConfigError
 
 IDS_PER_POD = 1 << 16
 ALL_IDS = range(IDS_PER_POD, (1 << 32) - IDS_PER_POD, IDS_PER_POD)
 """The first IDs that pods can get. Smaller IDs belong to the node, and the largest 32-bit number is no valid ID."""
+USUAL_RANGES = 110
+"""Upstream draws one of as many ranges as a node has pods by default."""
 USER = "kubelet"
 
 
@@ -33,9 +37,13 @@ def find_allowed_ids(subuid: str, subgid: str) -> range:
     return range(first, min(first + count, ALL_IDS.stop), IDS_PER_POD)
 
 
-def select_first_id(allowed: range, used: Collection[int]) -> int:
-    """Returns the lowest first ID that no pod uses. Raises ConfigError if all are used."""
-    for first in allowed:
+def select_first_id(allowed: range, used: Collection[int], uid: str) -> int:
+    """Returns a first ID that no pod uses. Raises ConfigError if all are used.
+
+    The pod's UID decides where the search begins, so a pod rarely gets the IDs of its predecessor or of another node's pod.
+    """
+    start = zlib.crc32(uid.encode()) % min(len(allowed), USUAL_RANGES)
+    for first in chain(allowed[start:], allowed[:start]):
         if first not in used:
             return first
     raise ConfigError(

@@ -29,7 +29,7 @@ def reserve_user_ids(pods_root: Path, uid: str) -> int:
         first_id = _read_record(pods, uid)
         if first_id is None:
             used = {found for other in pods.entries() if (found := _read_record(pods, other)) is not None}
-            first_id = select_first_id(find_allowed_ids(*machine.read_subordinate_ids()), used)
+            first_id = select_first_id(find_allowed_ids(*machine.read_subordinate_ids()), used, uid)
             with pods.make_directory(uid, 0o750) as pod:
                 pod.overwrite_file(RECORD, encode_record(first_id), 0o600)
         return first_id
