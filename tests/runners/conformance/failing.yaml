@@ -11,3 +11,5 @@
   - IP overlapping both IPBlock.CIDR and IPBlock.Except
 "Cilium applies new labels of a pod within 30 s (`identity-max-jitter`). It fails with upstream's components too.":
   - should deny ingress access to updated pod
+"It compares whole objects. The items of our JSON lists also contain their kind.":
+  - should NOT be requested by client-go's List method

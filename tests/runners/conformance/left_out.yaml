@@ -43,6 +43,7 @@
   - load balancer cleanup finalizer
 "They need beta versions of an API, which upstream does not serve by default either.":
   - DynamicResourceAllocation\] with v1beta[12] API
+  - FeatureGate:(ClusterTrustBundle|DRADeviceTaintRules)\]
 "It needs kube-proxy's mode iptables.":
   - Feature:KubeProxyNFAcct
 "It needs the API internal.apiserver.k8s.io, which is alpha.":

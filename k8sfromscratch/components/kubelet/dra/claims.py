@@ -177,7 +177,7 @@ class DraClaims:
                     "resourceID": device.cdi_devices[0]
                     if device.cdi_devices
                     else f"{driver}/{device.pool}/{device.device}",
-                    "health": self._drivers.health_of(driver, device.pool, device.device),
+                    **self._drivers.health_of(driver, device.pool, device.device),
                 }
                 for driver, device in claim.find_devices(request)
             ]

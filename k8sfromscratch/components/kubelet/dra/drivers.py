@@ -38,6 +38,15 @@ DeviceName = tuple[str, str, str]
 """(driver, pool, device)."""
 HEALTHY, UNHEALTHY, UNKNOWN = "Healthy", "Unhealthy", "Unknown"
 _HEALTH = {health_messages.HEALTHY: HEALTHY, health_messages.UNHEALTHY: UNHEALTHY}
+MESSAGE_BYTES_MAX = 1024
+
+
+def describe_report(report: Any) -> dict[str, str]:
+    """Returns the fields of a ResourceHealth for a driver's DeviceHealth."""
+    message = report.message
+    if len(encoded := message.encode()) > MESSAGE_BYTES_MAX:
+        message = encoded[: MESSAGE_BYTES_MAX - 3].decode(errors="ignore") + "..."
+    return {"health": _HEALTH.get(report.health, UNKNOWN)} | ({"message": message} if message else {})
 
 
 class ClaimFailed(Exception):
@@ -100,7 +109,7 @@ class DraDrivers:
         self._client, self._node = client, node
         self._drivers: dict[str, list[DraDriver]] = {}
         """The processes of each driver. The last one registered last."""
-        self._health: dict[DeviceName, str] = {}
+        self._health: dict[DeviceName, dict[str, str]] = {}
         self._wipes: dict[str, asyncio.Task[None]] = {}
         self._watches: dict[str, asyncio.Task[None]] = {}
         self._tasks: asyncio.TaskGroup | None = None
@@ -114,8 +123,8 @@ class DraDrivers:
             raise ClaimFailed(f"DRA driver {name} is not registered")
         return self._drivers[name][-1]
 
-    def health_of(self, driver: str, pool: str, device: str) -> str:
-        return self._health.get((driver, pool, device), UNKNOWN)
+    def health_of(self, driver: str, pool: str, device: str) -> dict[str, str]:
+        return self._health.get((driver, pool, device), {"health": UNKNOWN})
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as self._tasks:
@@ -205,7 +214,7 @@ class DraDrivers:
             await asyncio.sleep(HEALTH_RETRY_S)
 
     def _set_health(self, driver: str, devices: Sequence[Any]) -> None:
-        new = {(driver, d.device.pool_name, d.device.device_name): _HEALTH.get(d.health, UNKNOWN) for d in devices}
+        new = {(driver, d.device.pool_name, d.device.device_name): describe_report(d) for d in devices}
         old = {device: health for device, health in self._health.items() if device[0] == driver}
         for device in old:
             del self._health[device]

@@ -8,7 +8,8 @@ The first of these applies:
 
 A rule can also restart all containers of the pod. The kubelet stops them without their preStop hooks, and then starts
 the pod again from its first init container, in the same sandbox. No state is necessary: containers that were created
-before the end of the container with this rule belong to the last run of the pod.
+before the end of the container with this rule belong to the last run of the pod. So do those that the kubelet has
+started after it, before it noticed the end.
 
     init    ████
     app         ███████████                    exits with a code of the rule: this moment is `RestartOfAll.at`
@@ -17,6 +18,7 @@ before the end of the container with this rule belong to the last run of the pod
     app                            █████…
 """
 
+from collections.abc import Iterator
 from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
@@ -58,10 +60,12 @@ class RestartOfAll:
 
     cause: Container
     at: datetime
+    late: frozenset[str] = frozenset()
+    """The IDs of the last run's containers that were created after `at`."""
 
     def affects(self, container: Container) -> bool:
         """Returns whether the container belongs to the last run of the pod."""
-        return container.created_at <= self.at
+        return container.created_at <= self.at or container.id in self.late
 
 
 def can_restart_all(pod: Object) -> bool:
@@ -76,13 +80,27 @@ def find_restart_of_all(pod: Object, runtime: PodRuntime) -> RestartOfAll | None
     """Returns the last restart of all containers that a rule has started, or None."""
     if not can_restart_all(pod):
         return None
-    bodies = {container["name"]: container for container in spec.all_containers(pod)}
+    bodies = {each["name"]: each for each in (*spec.init_containers(pod), *spec.regular_containers(pod))}
     causes = [
         RestartOfAll(c, c.finished_at or c.created_at)
         for c in runtime.containers
         if c.state is ContainerState.EXITED and _find_action(bodies.get(c.name) or {}, c.exit_code) == RESTART_ALL
     ]
-    return max(causes, key=lambda restart: restart.at, default=None)
+    last = max(causes, key=lambda restart: restart.at, default=None)
+    return None if last is None else RestartOfAll(last.cause, last.at, frozenset(_find_late(pod, runtime, last)))
+
+
+def _find_late(pod: Object, runtime: PodRuntime, restart: RestartOfAll) -> Iterator[str]:
+    """Containers are created in their order. So one after the cause is of the last run if it precedes the cause's successor."""
+    cause = restart.cause
+    successor = next((c for c in reversed(runtime.history(cause.name)) if c.attempt > cause.attempt), None)
+    if successor is not None and successor.attempt != cause.attempt + 1:
+        return  # it was removed, long after the restart
+    names = [container["name"] for container in (*spec.init_containers(pod), *spec.regular_containers(pod))]
+    for name in names[names.index(cause.name) + 1 :]:
+        first = next((c for c in reversed(runtime.history(name)) if c.created_at > restart.at), None)
+        if first is not None and (successor is None or first.created_at < successor.created_at):
+            yield first.id
 
 
 def is_restarting_all(pod: Object, runtime: PodRuntime) -> bool:

@@ -46,7 +46,7 @@ class Driver(example.Gpus):  # type: ignore[misc, name-defined]
 
     async def watch_health(self) -> Any:
         device = {"pool_name": NODE, "device_name": "gpu-1"}
-        yield [health_messages.DeviceHealth(device=device, health=health_messages.UNHEALTHY)]
+        yield [health_messages.DeviceHealth(device=device, health=health_messages.UNHEALTHY, message="too hot")]
         await asyncio.Event().wait()  # until the kubelet or the driver ends
 
 
@@ -99,8 +99,12 @@ def test_claims(run_story, monkeypatch):
 
             def is_reported(status: Any) -> bool:
                 shown = {c["name"]: c.get("allocatedResourcesStatus") for c in status["containerStatuses"]}
-                health = [device["health"] for entry in shown["app"] or () for device in entry["resources"]]
-                return health == ["Unhealthy", "Unknown"] and not shown["other"]
+                health = [
+                    (device["health"], device.get("message"))
+                    for entry in shown["app"] or ()
+                    for device in entry["resources"]
+                ]
+                return health == [("Unhealthy", "too hot"), ("Unknown", None)] and not shown["other"]
 
             await cluster.pod_where("one", is_reported)
 

@@ -1,5 +1,6 @@
 """The pod state machine: sequences of events and the resulting actions."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -145,6 +146,26 @@ def test_an_init_container_that_runs_only_once_can_fail_the_pod():
     machine.end("one", 1)
     assert machine.settle() == ["stop sandbox s0"]
     assert machine.status()["phase"] == "Failed"
+
+
+@pytest.mark.parametrize("init", [(), ("one",)])
+def test_a_container_that_starts_directly_after_the_exit_belongs_to_the_last_run(init):
+    watcher = {"name": "watcher", "restartPolicy": "Never", "restartPolicyRules": [_rule("In", 42, all=True)]}
+    machine = PodMachine(make_pod(watcher, "app", init=init, restartPolicy="Never"))
+    for name in init:
+        machine.settle()
+        machine.end(name)
+    machine.settle()
+    machine.end("watcher", 42)
+    machine.sleep(1)
+    machine._replace(replace(machine.runtime.latest("app"), created_at=machine.now))
+    machine.sleep(1)
+    done = machine.settle()
+    for name in init:
+        machine.end(name)
+        done += machine.settle()
+    assert done == ["stop app 1s", *(f"start {name} #1" for name in (*init, "watcher", "app"))]
+    assert machine.settle() == []
 
 
 def test_a_rule_restarts_all_containers_from_the_first_init_container():
