@@ -168,7 +168,8 @@ class ClusterSettings(ComponentFlags):
     )
     kube_proxy: bool = Field(
         True,
-        description="false leaves Services to your network plugin, such as Cilium; it needs `cni: none` and a new cluster",
+        description="false leaves Services to your network plugin, such as Cilium; it needs `cni: none`, and can"
+        " later change only to true",
     )
     manifests: Sources = Field([], description="your own manifests, kustomizations and Helm charts, applied in order")
     users: Users = Field(
@@ -293,6 +294,13 @@ class ClusterSettings(ComponentFlags):
         "",
         description="directory with mirrors and certificates of registries, in the format of containerd's /etc/containerd/certs.d",
     )
+
+    @field_validator("cni", mode="before")
+    @classmethod
+    def _explain_plugin(cls, value: object) -> object:
+        if isinstance(value, str) and value.lower() in ("calico", "canal", "cilium", "weave", "kube-router"):
+            raise ValueError("set `cni: none`, and list the plugin's file or chart in `manifests`")
+        return value
 
     @field_validator("service_cidr", "pod_cidr")
     @classmethod

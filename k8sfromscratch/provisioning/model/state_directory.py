@@ -127,7 +127,7 @@ class StateDirectory:
     def advise_on_conflict(self) -> str:
         """Returns the remedy for a file that cannot describe the existing cluster."""
         second = "another name" if self.is_in_default_place else "its own directory in KFS_LAB_DIR"
-        return f"restore it or run `{self.destroy_command}`; a second cluster needs {second}"
+        return f"set it back, or run `{self.destroy_command}`; a second cluster needs {second}"
 
     def register(self, name: str) -> None:
         """Lets `kfs cluster` find this directory. Raises ProvisioningError if the name is taken, and OSError."""

@@ -74,6 +74,10 @@ def _run(deployment: Deployment) -> None:
         addon_pods.wait_for_pods(master)
     if deployment.settings.addons.dns:
         run_on_working(lambda machine: _wait(machine, build_dns_check(machine)), deployment.active)
+        if any(machine.is_new for machine in deployment.active):
+            # Cilium taints a node until it runs there, so a replica can move to it only now.
+            for master in deployment.active_masters[:1]:
+                addon_pods.wait_for_pods(master)
 
 
 check_plugins_needs = Procedure(

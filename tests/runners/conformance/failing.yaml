@@ -13,3 +13,9 @@
   - should deny ingress access to updated pod
 "It compares whole objects. The items of our JSON lists also contain their kind.":
   - should NOT be requested by client-go's List method
+"The pod's cgroup has only the limits of `spec.resources`, and not the sum of its containers' limits.":
+  - pod-level resize with limits add
+"Only a pod with `spec.resources` reports `status.allocatedResources`.":
+  - pod-level resize with requests and limits add
+"A limit that a container inherits from its pod changes without a restart, despite its `resizePolicy`.":
+  - PLR guaranteed qos .* restart.* resizing only pod-level

@@ -83,6 +83,18 @@ def test_a_new_machine_must_get_a_plugin_that_the_user_has_installed_by_hand(emp
         empty.apply()
 
 
+def test_replicas_are_spread_after_the_plugin_works_on_a_new_machine(empty: Site, manifests: Manifests) -> None:
+    for name in ONE:
+        empty[name].network = "works"
+    empty.apply()
+    empty.list_machines(*ONE, "worker-9")
+    empty["worker-9"].network = "works"
+    empty.apply()
+    calls = empty.list_calls("wait_until_healthy", "list_workloads")
+    last_wait = max(number for number, call in enumerate(calls) if call == "worker-9 wait_until_healthy")
+    assert "master-1 list_workloads" in calls[last_wait:]
+
+
 @pytest.mark.parametrize(
     ("facts", "problem"),
     [
@@ -128,6 +140,7 @@ def test_a_cluster_without_kube_proxy_keeps_its_ranges_and_can_get_one(
     ("settings", "problem"),
     [
         ({"cni": "flannel"}, "needs `cni: none`"),
+        ({"cni": "Cilium"}, "set `cni: none`, and list"),
         ({"load_balancer_addresses": "192.0.2.200/30"}, "our kube-proxy announces these addresses"),
         ({"nodes": {"worker-1": {"kube_proxy_flags": "--masquerade-all"}}}, "remove kube_proxy_flags"),
     ],

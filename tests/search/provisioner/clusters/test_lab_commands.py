@@ -32,7 +32,7 @@ def test_the_life_of_a_lab(cluster: Cluster) -> None:
     assert "kept" in cluster.kubectl(f"--kubeconfig={merged}", "get", "configmaps")
 
     cluster.write(machine_cidr="10.1.2.0/24")
-    assert "restore it or run `kfs cluster destroy --name" in cluster.kfs("apply", status=2).stderr
+    assert "set it back, or run `kfs cluster destroy --name" in cluster.kfs("apply", status=2).stderr
     cluster.file.write_text((cluster.directory / "cluster.yaml").read_text())
 
     cluster.kfs("stop")
