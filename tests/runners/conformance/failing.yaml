@@ -17,5 +17,3 @@
   - pod-level resize with limits add
 "Only a pod with `spec.resources` reports `status.allocatedResources`.":
   - pod-level resize with requests and limits add
-"A limit that a container inherits from its pod changes without a restart, despite its `resizePolicy`.":
-  - PLR guaranteed qos .* restart.* resizing only pod-level

@@ -12,8 +12,8 @@
 "They need a kernel with SCTP, which the lab's host lacks.":
   - Feature:SCTPConnectivity
 "They read an OOM score below 0, which needs CAP_SYS_RESOURCE. The lab's host lacks it.":
-  - guaranteed qos - 1 container .*cpu & mem restart.* resizing (?!only)
-  - guaranteed qos - 1 container .*(cpu restart resizing (pod-level )?cpu|mem restart resizing (pod-level )?(cpu &|mem))
+  - guaranteed qos - 1 container .*cpu & mem restart
+  - guaranteed qos - 1 container .*(cpu restart resizing (only )?(pod-level )?cpu|mem restart resizing (only )?(pod-level )?(cpu &|mem))
 "They need nodes with Windows.":
   - Feature:Windows
   - Microsoft-Windows-Security-SPP

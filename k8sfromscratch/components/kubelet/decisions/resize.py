@@ -202,10 +202,27 @@ def find_change(container: Object, applied: Object | None) -> Literal["", "resiz
         return "resize"
     wanted, present = read_amounts(container.get("resources")), read_amounts(applied)
     changed = {key[1] for key in wanted.keys() | present.keys() if wanted.get(key) != present.get(key)}
-    policies = {p["resourceName"]: p["restartPolicy"] for p in container.get("resizePolicy") or ()}
-    if any(policies.get(name) == "RestartContainer" for name in changed):
+    if _needs_restart(container, changed):
         return "restart"
     return "resize" if changed else ""
+
+
+def _needs_restart(container: Object, changed: Collection[str]) -> bool:
+    policies = {p["resourceName"]: p["restartPolicy"] for p in container.get("resizePolicy") or ()}
+    return any(policies.get(name) == "RestartContainer" for name in changed)
+
+
+def list_outdated(pod: Object, runtime: PodRuntime, applied_to_pod: Object | None) -> frozenset[str]:
+    """Returns the IDs of the containers that must restart, because they inherit a limit of the pod that changes."""
+    wanted, present = read_amounts(pod["spec"].get("resources")), read_amounts(applied_to_pod)
+    changed = [name for name in RESIZABLE if wanted.get(("limits", name)) != present.get(("limits", name))]
+    outdated = set()
+    for running in runtime.alive():
+        container = spec.find_container(pod, running.name) or {}
+        own = read_amounts(container.get("resources"))
+        if _needs_restart(container, [name for name in changed if ("limits", name) not in own]):
+            outdated.add(running.id)
+    return frozenset(outdated)
 
 
 def is_resizing(runtime: PodRuntime, allocated: PodResources, applied_to_pod: Object | None = None) -> bool:

@@ -12,6 +12,7 @@ by a new worker.
 import asyncio
 import logging
 from contextlib import AbstractContextManager
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.conditions import is_condition_true
@@ -25,6 +26,7 @@ from k8sfromscratch.components.kubelet.decisions.resize import (
     describe_resize,
     desired_resources,
     is_resizing,
+    list_outdated,
 )
 from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed
 from k8sfromscratch.components.kubelet.log_links import LogLinks
@@ -106,6 +108,7 @@ class PodWorker:
         self._limits: cgroups.GroupLimits | None = None
         """The limits of the pod's cgroup, or None if this worker has not set them yet."""
         self._applied_to_pod: Object | None = None
+        self._outdated: frozenset[str] = frozenset()
         self._is_resizing = is_condition_true(pod, RESIZE_IN_PROGRESS)
         self._ending: Ending | None = None
         self._ending_since: datetime | None = None
@@ -257,6 +260,9 @@ class PodWorker:
             await self._context.admission.resize(self._pod)
             if self.runtime.sandbox is not None:
                 await self._resize_pod(self._allocated(), now)
+        if self._outdated:
+            self._outdated &= {container.id for container in self.runtime.alive()}
+            situation = replace(situation, outdated=self._outdated)
         set_owner(self._pod["metadata"]["namespace"])
         step = await run_sized(measure_json(self._pod), plan, self._allocated(), situation, self._backoff, now)
         self._note_ending(step, now)
@@ -442,6 +448,8 @@ class PodWorker:
     async def _resize_pod(self, pod: Object, now: datetime) -> None:
         """Sets the limits of the pod's cgroup, which apply to all its containers together, if they have changed."""
         wanted = self._actions.group_limits(pod)
+        if wanted == self._limits:
+            self._note_applied(pod)  # a request of memory is no limit of a cgroup
         if self._limits is not None and is_resizing(self.runtime, desired_resources(pod)):
             wanted = wanted.cover(self._limits)
         failure = self._failures.get(RESIZE_STEP)
@@ -455,7 +463,14 @@ class PodWorker:
             self._note_failure(RESIZE_STEP, error)
             return
         self._failures.pop(RESIZE_STEP, None)
-        self._limits, self._applied_to_pod = wanted, pod["spec"].get("resources")
+        self._note_applied(pod)
+        self._limits = wanted
+
+    def _note_applied(self, pod: Object) -> None:
+        resources = pod["spec"].get("resources")
+        if self._limits is not None and resources != self._applied_to_pod:
+            self._outdated |= list_outdated(pod, self.runtime, self._applied_to_pod)
+        self._applied_to_pod = resources
 
     async def _resize_container(self, action: ResizeContainer) -> None:
         pod, running = self._allocated(), self.runtime.latest(action.name)

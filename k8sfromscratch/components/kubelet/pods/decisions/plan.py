@@ -72,6 +72,7 @@ class Situation:
     `stopped` contains the ids of sandboxes that were stopped and whose networks were released.
     `ending_since` is when the kubelet first saw that the pod must end.
     `gone` is true if the pod was removed from the API.
+    `outdated` contains the ids of containers that must restart, because a limit of their pod has changed.
     """
 
     runtime: PodRuntime = field(default_factory=PodRuntime)
@@ -81,6 +82,7 @@ class Situation:
     ending: Ending | None = None
     ending_since: datetime | None = None
     gone: bool = False
+    outdated: frozenset[str] = frozenset()
 
 
 @record
@@ -316,7 +318,7 @@ class _ContainerPass:
         elif health.failed:
             message = self._describe_failure(container, last, health.failed)
             grace_s = grace_s if health.failed_grace_s is None else min(health.failed_grace_s, spec.GRACE_MAX_S)
-        elif change == "restart":
+        elif change == "restart" or last.id in self._situation.outdated:
             message = f"Container {last.name} resize requires restart"
         else:
             if change == "resize" and last.id not in self._situation.stopping:

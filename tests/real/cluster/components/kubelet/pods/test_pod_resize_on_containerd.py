@@ -156,6 +156,31 @@ def test_a_pod_is_resized_as_a_whole(run_story):
     run_story(story)
 
 
+def test_only_a_new_limit_of_the_pod_restarts_the_containers_that_ask_for_it(run_story):
+    async def story(cluster):
+        async def resize(request, limit, restarts):
+            wanted = {"requests": {"memory": request}, "limits": {"memory": limit}}
+            await cluster.client.patch(PODS, "web", {"spec": {"resources": wanted}}, "default", subresource="resize")
+            await cluster.pod_where(
+                "web",
+                lambda s: (
+                    s.get("resources") == wanted
+                    and not any("Resize" in c["type"] for c in s["conditions"])
+                    and [(c["restartCount"], c["ready"]) for c in s["containerStatuses"]]
+                    == [(restarts, True), (0, True)]
+                ),
+            )
+
+        java = {"name": "java", "resizePolicy": [{"resourceName": "memory", "restartPolicy": "RestartContainer"}]}
+        resources = {"requests": {"memory": "32Mi"}, "limits": {"memory": "64Mi"}}
+        await cluster.create("web", java, {"name": "other"}, resources=resources)
+        await cluster.running("web")
+        await resize("48Mi", "64Mi", restarts=0)
+        await resize("48Mi", "96Mi", restarts=1)
+
+    run_story(story)
+
+
 def test_each_of_six_containers_gets_its_own_resources(run_story):
     """One request raises, lowers and keeps limits. Another only writes the same amounts differently."""
 

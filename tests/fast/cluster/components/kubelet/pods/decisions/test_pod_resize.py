@@ -9,6 +9,7 @@ from k8sfromscratch.components.kubelet.decisions.resize import (
     allocate,
     allocated_resources,
     desired_resources,
+    list_outdated,
     with_resources,
 )
 from k8sfromscratch.components.kubelet.pods.decisions.report import Report
@@ -94,6 +95,18 @@ def test_a_restarted_kubelet_reads_the_allocated_resources_from_the_status() -> 
 
 
 # Containers
+
+
+@pytest.mark.parametrize(
+    ("own", "applied", "is_outdated"),
+    [({}, {"memory": "64Mi"}, True), ({}, {"memory": "96Mi", "cpu": "1"}, False), ({"memory": "8Mi"}, {}, False)],
+)
+def test_an_inherited_limit_follows_the_resize_policy(own: dict, applied: dict, is_outdated: bool) -> None:
+    policy = [{"resourceName": "memory", "restartPolicy": "RestartContainer"}]
+    app = {"name": "app", "resizePolicy": policy, "resources": {"limits": own}}
+    machine = PodMachine(make_pod(app, resources={"limits": {"memory": "96Mi"}}))
+    machine.settle()
+    assert list_outdated(machine.pod, machine.runtime, {"limits": applied}) == ({"app-0"} if is_outdated else set())
 
 
 def test_a_running_container_is_resized() -> None:
