@@ -161,8 +161,14 @@ class DeviceTable:
         return {name for owner, a in self.allocations.items() if owner.resource == resource for name in a.devices}
 
 
-def requested_devices(container: Object, resources: Collection[str]) -> dict[str, int]:
-    """Returns how many devices of these resources the container requests. Requests and limits are always equal."""
-    limits = amounts_of(container, "limits")
-    amounts = {name: parse_bytes(str(limits[name])) for name in resources if name in limits}
+def list_claimed_resources(pod: Object) -> set[str]:
+    """Returns the extended resources that the pod gets from a DRA driver. A node may still list them for a former plugin."""
+    status = (pod.get("status") or {}).get("extendedResourceClaimStatus") or {}
+    return {mapping["resourceName"] for mapping in status.get("requestMappings") or ()}
+
+
+def requested_devices(pod: Object, container: Object, resources: Collection[str]) -> dict[str, int]:
+    """Returns how many devices of these resources the container needs of plugins. Requests and limits are always equal."""
+    limits, claimed = amounts_of(container, "limits"), list_claimed_resources(pod)
+    amounts = {name: parse_bytes(str(limits[name])) for name in resources if name in limits and name not in claimed}
     return {name: amount for name, amount in amounts.items() if amount}

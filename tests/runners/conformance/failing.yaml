@@ -17,3 +17,5 @@
   - pod-level resize with limits add
 "Only a pod with `spec.resources` reports `status.allocatedResources`.":
   - pod-level resize with requests and limits add
+"A quota of an extended resource counts only the requests of pods. That of the device class also counts claims.":
+  - extended resource with resource quota

@@ -20,7 +20,7 @@ SECTIONS: Reasons = {
     "Specs of load balancers": [r"\[Feature:LoadBalancer\]"],
     "Specs of dual stack": [selection.DUAL_STACK],
     "Specs of autoscaling": [re.escape(AUTOSCALING)],
-    "Specs of resizing pods": [r"\[Feature:InPlacePodVerticalScaling\]", "FeatureGate:InPlacePod"],
+    "Specs of resizing pods": [r"\[Feature:InPlacePodVerticalScaling\]", r"FeatureGate:InPlacePod.*\[Beta\]"],
     "Specs with containerd 2": [selection.CONTAINERD_2],
     "Specs with other settings": [selection.BOOTSTRAP_TOKENS, selection.POD_COLLECTOR, selection.NO_INGRESS],
     "Specs of dynamic resource allocation": [r"\[DRA\].*\[(Feature:|Alpha\]|Beta\])"],

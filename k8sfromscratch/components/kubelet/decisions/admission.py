@@ -18,6 +18,7 @@ from k8sfromscratch.common.records import record
 from k8sfromscratch.components.kubelet.decisions.eviction import EVICTED
 from k8sfromscratch.components.kubelet.decisions.signals import is_refused
 from k8sfromscratch.core.containers.app_armor import requires_app_armor
+from k8sfromscratch.core.containers.device_allocations import list_claimed_resources
 from k8sfromscratch.core.containers.runtime_state import Ending
 from k8sfromscratch.core.containers.sysctls import forbidden_sysctl
 from k8sfromscratch.core.pods.node_selection import is_selected_by_pod
@@ -75,7 +76,7 @@ def _problems(pod: Object, node: Object, others: Iterable[Object], policy: NodeP
 
 
 def _failed_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Iterator[tuple[str, str]]:
-    wanted, running = _without_unknown_resources(read_pod(pod), node), [read_pod(other) for other in others]
+    wanted, running = _without_unknown_resources(pod, node), [read_pod(other) for other in others]
     yield from _shortages(wanted, node, running)
     if not is_selected_by_pod(node, pod["spec"]):
         yield _failed_predicate("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
@@ -99,14 +100,15 @@ def _failed_predicate(plugin: str, message: str) -> tuple[str, str]:
     return plugin, f"Predicate {plugin} failed: {message}"
 
 
-def _without_unknown_resources(pod: PodInfo, node: Object) -> PodInfo:
-    """Removes extended resources that the node does not report.
+def _without_unknown_resources(pod: Object, node: Object) -> PodInfo:
+    """Removes extended resources that the node does not report, or that come from a claim.
 
     The scheduler or its extenders count them for the whole cluster.
     """
-    allocatable = status_of(node).get("allocatable") or {}
-    requests = {n: amount for n, amount in pod.requests.items() if n in allocatable or not is_device_resource(n)}
-    return replace(pod, requests=requests)
+    known = (status_of(node).get("allocatable") or {}).keys() - list_claimed_resources(pod)
+    info = read_pod(pod)
+    requests = {n: amount for n, amount in info.requests.items() if n in known or not is_device_resource(n)}
+    return replace(info, requests=requests)
 
 
 def _shortages(pod: PodInfo, node: Object, running: Sequence[PodInfo]) -> Iterator[tuple[str, str]]:

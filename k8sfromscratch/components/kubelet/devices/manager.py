@@ -168,14 +168,14 @@ class DeviceManager:
 
     def has_requests(self, pod: Object) -> bool:
         """Returns whether a container of the pod requests devices of a plugin."""
-        return any(requested_devices(container, self._table.counts()) for container in spec.all_containers(pod))
+        return any(requested_devices(pod, container, self._table.counts()) for container in spec.all_containers(pod))
 
     async def allocate(self, pod: Object, container: Object, nodes: Nodes | None = None) -> None:
         """Allocates the devices of a container, preferably near these NUMA nodes. Keeps those that it has already.
 
         Raises DevicesUnavailable or PluginFailed.
         """
-        for resource, size in requested_devices(container, self._table.counts()).items():
+        for resource, size in requested_devices(pod, container, self._table.counts()).items():
             owner = Owner(pod["metadata"]["uid"], container["name"], resource)
             async with self._locks[resource]:
                 reusable = self._table.find_reusable(pod, container, resource)
@@ -209,7 +209,7 @@ class DeviceManager:
         Raises DevicesUnavailable or PluginFailed.
         """
         uid, name = pod["metadata"]["uid"], container["name"]
-        requested = requested_devices(container, self._table.counts())
+        requested = requested_devices(pod, container, self._table.counts())
         if any(Owner(uid, name, resource) not in self._table.allocations for resource in requested):
             # An earlier kubelet admitted the pod, and its file is lost.
             for each in [*spec.init_containers(pod), *spec.regular_containers(pod)]:

@@ -12,7 +12,7 @@ def list_device_hints(table: DeviceTable, pod: Object, containers: Sequence[Obje
 
     `nodes` are those of the machine. The nodes do not matter for devices whose plugin reports none.
     """
-    requests = sum_requests(pod, containers, lambda container: requested_devices(container, table.counts()))
+    requests = sum_requests(pod, containers, lambda container: requested_devices(pod, container, table.counts()))
     return {name: _list_hints(table, pod, containers[0], name, size, nodes) for name, size in requests.items()}
 
 

@@ -15,6 +15,7 @@ from k8sfromscratch.core.containers.device_allocations import (
     DevicesUnavailable,
     DeviceTable,
     Owner,
+    requested_devices,
 )
 
 GPU = "example.com/gpu"
@@ -89,3 +90,10 @@ def test_the_file_contains_all_allocations(table):
 def test_damaged_files(content):
     with pytest.raises(InvalidCheckpoint):
         decode_checkpoint(content)
+
+
+def test_no_plugin_provides_what_a_claim_provides():
+    container = {"name": "app", "resources": {"limits": {GPU: "2"}}}
+    status = {"extendedResourceClaimStatus": {"requestMappings": [{"containerName": "app", "resourceName": GPU}]}}
+    assert requested_devices({}, container, [GPU]) == {GPU: 2}
+    assert requested_devices({"status": status}, container, [GPU]) == {}
