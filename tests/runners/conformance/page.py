@@ -135,7 +135,7 @@ def _build_table(titles: Sequence[str], rows: Sequence[Sequence[object]]) -> str
 
 def _name_briefly(spec: str) -> str:
     """Returns the name of a spec without its tags: `Pods should run`."""
-    return " ".join(re.sub(r"\[[^\]]*\]", " ", spec).split())
+    return " ".join(re.sub(r"\[[^\]]*\]+", " ", spec).split())
 
 
 def _shorten(message: str) -> str:
