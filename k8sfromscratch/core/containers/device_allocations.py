@@ -8,7 +8,7 @@ start the container again without the plugin.
 
 from collections.abc import Collection, Mapping, Set
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import amounts_of
 from k8sfromscratch.api.quantity import parse_bytes
@@ -163,7 +163,7 @@ class DeviceTable:
 
 def list_claimed_resources(pod: Object) -> set[str]:
     """Returns the extended resources that the pod gets from a DRA driver. A node may still list them for a former plugin."""
-    status = (pod.get("status") or {}).get("extendedResourceClaimStatus") or {}
+    status = status_of(pod).get("extendedResourceClaimStatus") or {}
     return {mapping["resourceName"] for mapping in status.get("requestMappings") or ()}
 
 
