@@ -20,6 +20,7 @@ from k8sfromscratch.core.lifecycle.volume_copies import ADMINISTRATOR, issue_tic
 
 SILENCE_S = 30
 """An agent that works sends a line break more often."""
+ANSWER_BYTES_MAX = 16 * 2**20
 TICKET_S = 6 * 3600
 """Longer than a job, and than any difference between working clocks."""
 THREADS = 32
@@ -73,7 +74,7 @@ class Agent:
         return {part.name: part.size for part in parts.root}
 
     def read_part(self, repository: str, path: str) -> bytes:
-        if (content := self._request("GET", f"/{repository}/{path}")) is None:
+        if (content := self._request("GET", f"/{repository}/{path}", bytes_max=FILE_BYTES_MAX)) is None:
             raise BackupError(f"{self.name} has lost the file {repository}/{path}")
         return content
 
@@ -91,7 +92,13 @@ class Agent:
         return Login(url, *(ticket if is_for_node else (ADMINISTRATOR, self.key)), password)
 
     def _request(
-        self, method: str, path: str, body: bytes | IO[bytes] | None = None, headers: Mapping[str, str] | None = None
+        self,
+        method: str,
+        path: str,
+        body: bytes | IO[bytes] | None = None,
+        headers: Mapping[str, str] | None = None,
+        *,
+        bytes_max: int = ANSWER_BYTES_MAX,
     ) -> bytes | None:
         """Returns None for 404."""
         login = base64.b64encode(f"{ADMINISTRATOR}:{self.key}".encode()).decode()
@@ -100,7 +107,7 @@ class Agent:
         try:
             connection.request(method, path, body, {"Authorization": f"Basic {login}", **(headers or {})})
             response = connection.getresponse()
-            content = response.read(FILE_BYTES_MAX)
+            content = response.read(bytes_max)
         except (OSError, http.client.HTTPException) as error:
             raise BackupError(f"{self.name} does not respond on port {self.port} ({error})") from error
         finally:
