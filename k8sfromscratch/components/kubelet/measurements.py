@@ -198,6 +198,9 @@ class Measurements:
             **more,
         )
         self.resources = ResourceMeasurements(registry)
+        self._register_storage(more)
+
+    def _register_storage(self, more: _Registered) -> None:
         self._storage_s = Histogram(
             "storage_operation_duration_seconds",
             "Duration of operations with volumes.",

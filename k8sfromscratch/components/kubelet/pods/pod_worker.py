@@ -109,6 +109,7 @@ class PodWorker:
         """The limits of the pod's cgroup, or None if this worker has not set them yet."""
         self._applied_to_pod: Object | None = None
         self._outdated: frozenset[str] = frozenset()
+        """The containers that must restart for a new limit of the pod. The runtime does not record inherited limits."""
         self._is_resizing = is_condition_true(pod, RESIZE_IN_PROGRESS)
         self._ending: Ending | None = None
         self._ending_since: datetime | None = None
