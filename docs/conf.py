@@ -4,7 +4,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(ROOT), str(ROOT / "docs" / "_extensions")]
+sys.path.insert(0, str(ROOT))
 
 from k8sfromscratch import __version__  # noqa: E402
 
@@ -25,7 +25,7 @@ exclude_patterns = [
     "dist",
 ]
 
-extensions = ["myst_parser", "sphinxcontrib.mermaid", "component_reference", "python_reference", "error_reference"]
+extensions = ["myst_parser", "sphinxcontrib.mermaid"]
 myst_enable_extensions = ["colon_fence"]
 myst_fence_as_directive = ["mermaid"]
 myst_heading_anchors = 4

@@ -1,11 +1,11 @@
 """Writes the generated tables of the documentation from docs/_data and from the code. `make pages` runs it.
 
 A page's generated text begins after START, and ends before END or with the page. Other programs write the pages with
-measured results: `make bench`, `make conformance` and `make apps`. Sphinx's extensions generate the other references.
+measured results: `make bench`, `make conformance` and `make apps`.
 """
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -13,6 +13,14 @@ from typing import Any
 import yaml
 
 from k8sfromscratch.components.kubelet.simulated.decisions.behavior import SETTINGS
+from k8sfromscratch.provisioning.codes import Code
+from scripts.pages.commands import build_commands
+from scripts.pages.flags import build_flags
+from scripts.pages.markdown import format_table
+from scripts.pages.metrics import build_metrics
+from scripts.pages.python_api import build_python_api
+from scripts.pages.roles import build_roles
+from scripts.pages.settings import build_settings
 
 ROOT = Path(__file__).resolve().parents[1]
 DOCS = ROOT / "docs"
@@ -22,11 +30,6 @@ UNITS = {"KiB": 1024, "MiB": 1024**2, "minutes": 60}
 
 def load_data(name: str) -> Any:
     return yaml.safe_load((DOCS / "_data" / f"{name}.yaml").read_text())
-
-
-def format_table(titles: Sequence[str], rows: Iterable[Iterable[str]]) -> str:
-    lines = (titles, ["---"] * len(titles), *rows)
-    return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 
 
 def link_test(test: str) -> str:
@@ -93,12 +96,23 @@ def build_annotations() -> str:
     return format_table(("annotation", "meaning", "default"), rows)
 
 
+def build_error_codes() -> str:
+    return format_table(("code", "meaning"), sorted((f"`{code.name}`", code.value) for code in Code))
+
+
 PAGES: dict[str, Callable[[], str]] = {
     "appendix/cis_benchmark.md": build_cis_benchmark,
     "appendix/security_tests.md": build_promises,
     "appendix/tests.md": build_tests,
     "appendix/vulnerabilities.md": build_vulnerabilities,
     "differences.md": build_limits,
+    "reference/commands.md": build_commands,
+    "reference/error_codes.md": build_error_codes,
+    "reference/flags.md": build_flags,
+    "reference/lab.md": build_settings,
+    "reference/metrics.md": build_metrics,
+    "reference/python.md": build_python_api,
+    "reference/roles.md": build_roles,
     "reference/simulated_pods.md": build_annotations,
 }
 
@@ -107,7 +121,7 @@ def render(page: str) -> str:
     """Returns the page below docs/ with its present generated text."""
     before, rest = (DOCS / page).read_text().split(START)
     _, end, after = rest.partition(END)
-    return f"{before}{START}\n{PAGES[page]()}" + (f"\n{end}{after}" if end else "")
+    return f"{before}{START}\n{PAGES[page]().rstrip()}\n" + (f"\n{end}{after}" if end else "")
 
 
 def main() -> None:

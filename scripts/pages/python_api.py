@@ -1,4 +1,4 @@
-"""Sphinx directive `python-api`: lists the public classes, functions and pytest fixtures with their docstrings."""
+"""Describes the public classes, functions and pytest fixtures from their docstrings."""
 
 import ast
 import re
@@ -6,10 +6,6 @@ from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
 from typing import TypeAlias
-
-from component_reference import GeneratedDirective
-from sphinx.application import Sphinx
-from sphinx.errors import ExtensionError
 
 import k8sfromscratch
 from k8sfromscratch.embedded import pytest_plugin, python_api
@@ -34,12 +30,10 @@ _ALIGNED = re.compile(r"^( |\w+ {2,}\S)")
 """The first line of a table or diagram, whose spaces must remain."""
 
 
-def build_python_reference() -> str:
+def build_python_api() -> str:
     """Returns Markdown with the names in `k8sfromscratch.embedded.python_api.__all__`, and the fixtures."""
     if set(NAMES) != set(python_api.__all__):
-        raise ExtensionError(
-            f"{__name__}.NAMES differs from python_api.__all__: {set(NAMES) ^ set(python_api.__all__)}"
-        )
+        raise ValueError(f"{__name__}.NAMES differs from python_api.__all__: {set(NAMES) ^ set(python_api.__all__)}")
     parts = [part for name in NAMES for part in _describe_name(name, _parse(getattr(python_api, name).__module__))]
     for name, module in PROVISIONED.items():
         parts += _describe_name(name, ast.parse((TESTING / f"{module}.py").read_text()))
@@ -87,12 +81,3 @@ def _format_docstring(node: ast.ClassDef | Function) -> str:
     """Returns the docstring as Markdown. Tables and diagrams in it become literal blocks."""
     paragraphs = (ast.get_docstring(node) or "").split("\n\n")
     return "\n\n".join(f"```text\n{text}\n```" if _ALIGNED.match(text) else text for text in paragraphs)
-
-
-class PythonApiDirective(GeneratedDirective):
-    markdown = staticmethod(build_python_reference)
-
-
-def setup(app: Sphinx) -> dict[str, bool]:
-    app.add_directive("python-api", PythonApiDirective)
-    return {"parallel_read_safe": True, "parallel_write_safe": True}
