@@ -8,6 +8,7 @@ import json
 import time
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
 from functools import cache
 
 from k8sfromscratch.api.conditions import is_condition_true
@@ -16,13 +17,17 @@ from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.waiting import FOREVER, repeat
 from k8sfromscratch.machine_tool.workloads import PROVING_S, list_unproven
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.manifests import bulk
 from k8sfromscratch.provisioning.manifests.decisions import readiness
 from k8sfromscratch.provisioning.manifests.objects import Reference
+from k8sfromscratch.provisioning.notices import report_activity
 
 POLL_S = 0.5
+REPORT_S = 15
+"""Interval at which a wait shows its cause."""
 EXPLAINED_MAX = 10
 """The message has the causes of this many objects, and only names the others."""
 UNPROVEN = "a container without a readiness probe has just started, and may end again"
@@ -42,6 +47,7 @@ def wait_until_ready(api: Api, limits_s: Mapping[Reference, int], proven: Collec
     """
     fingerprints: set[str] = set()
     pending = list(limits_s)
+    next_report_s: float = REPORT_S
     for attempt in repeat(FOREVER, POLL_S):
         problems: dict[Reference, str] = {}
         has_failed = False
@@ -69,7 +75,19 @@ def wait_until_ready(api: Api, limits_s: Mapping[Reference, int], proven: Collec
             raise CommandFailed(_build_message(api, problems, waited_s), code=Code.MANIFEST_TIMEOUT)
         if not (pending := list(problems)):
             break
+        if waited_s >= next_report_s:
+            next_report_s = waited_s + REPORT_S
+            report_activity(decrypted.hide(_describe_wait(api, problems)))
     return fingerprints
+
+
+def _describe_wait(api: Api, problems: Mapping[Reference, str]) -> str:
+    """Names the first object, with the last of its causes, which is the most specific one."""
+    reference, cause = next(iter(problems.items()))
+    with suppress(ApiFailure, OSError):
+        *_, cause = (cause, *_read_causes(api, reference))
+    others = f" and {len(problems) - 1} more" if len(problems) > 1 else ""
+    return f"Waiting for {reference}{others}: {cause}"
 
 
 def _build_fingerprint(live: Object) -> str:

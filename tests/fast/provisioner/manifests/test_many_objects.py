@@ -106,6 +106,17 @@ def test_a_wait_reads_many_workloads_together(shop: Shop, requests: list[str]) -
     assert requests == ["GET"]
 
 
+def test_a_long_wait_shows_what_it_waits_for(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    shown: list[str] = []
+    monkeypatch.setattr(waiting, "report_activity", shown.append)
+    monkeypatch.setattr(waiting, "REPORT_S", 0)
+    spec = {"nodeSelector": {"no": "node"}, "containers": [{"name": "web", "image": "web:1"}]}
+    pods = [shop.build("Pod", name, spec=spec) for name in ("first", "second")]
+    with pytest.raises(ProvisioningError, match=naming(Code.MANIFEST_TIMEOUT, "Pod/second")):
+        shop.apply(shop.write(*pods).model_copy(update={"timeout_s": 3, "wait": None}))
+    assert shown[0].startswith(f"Waiting for {refer_to(shop.api, pods[0])} and 1 more: ")
+
+
 @pytest.mark.parametrize(
     "container",
     [
