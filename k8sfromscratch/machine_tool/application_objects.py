@@ -6,9 +6,11 @@ problem, so that the result stays small in a large cluster.
 
 from collections.abc import Iterator, Sequence
 from typing import Any
+from urllib.parse import quote, urlencode
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of, status_of
+from k8sfromscratch.api.pods.problems import get_event_time
 from k8sfromscratch.machine_tool.api import Reader
 from k8sfromscratch.machine_tool.check_pods.pod_test_objects import NAME
 from k8sfromscratch.machine_tool.pod_test import list_ready_endpoints, list_slices
@@ -16,6 +18,9 @@ from k8sfromscratch.machine_tool.pod_test import list_ready_endpoints, list_slic
 PODS_MAX = 100
 EVENTS_MAX = 5000
 """A diagnosis names only a few pods. The limits keep it fast in a cluster with thousands of pending ones."""
+BLOCKED_MAX = 20
+"""Each of these pods costs a request."""
+BLOCKING = ("FailedAttachVolume", "FailedMount", "FailedMapVolume", "FailedCreatePodSandBox")
 WEBHOOK_KINDS = ("mutatingwebhookconfiguration", "validatingwebhookconfiguration")
 SYSTEM = "namespaces/kube-system"
 
@@ -36,11 +41,13 @@ def read(reader: Reader, addon_pods: Sequence[Object]) -> dict[str, Any]:
         for name in ("coredns", "coredns-custom")
         for found in reader.list_items(f"/api/v1/{SYSTEM}/configmaps?fieldSelector=metadata.name%3D{name}")
     ]
-    uids = {found["metadata"].get("uid") for found in (*pending, *addon_pods, *dns_settings)}
     warnings = reader.list_items(f"/api/v1/events?fieldSelector=type%3DWarning&limit={EVENTS_MAX}")
+    blocked = list(_list_blocked(reader, warnings))
+    uids = {found["metadata"].get("uid") for found in (*pending, *blocked, *addon_pods, *dns_settings)}
     return {
         "dead_webhooks": list(_list_dead_webhooks(reader)),
         "pending_pods": pending,
+        "blocked_pods": blocked,
         "refused_deployments": [found for found in deployments if is_condition_true(found, "ReplicaFailure")],
         "ending_namespaces": list(filter(is_deleting, reader.list_items("/api/v1/namespaces"))),
         "storage_classes": reader.list_items("/apis/storage.k8s.io/v1/storageclasses"),
@@ -50,6 +57,24 @@ def read(reader: Reader, addon_pods: Sequence[Object]) -> dict[str, Any]:
         "dns_settings": dns_settings,
         "warnings": [event for event in warnings if event.get("involvedObject", {}).get("uid") in uids],
     }
+
+
+def _list_blocked(reader: Reader, warnings: Sequence[Object]) -> Iterator[Object]:
+    """Yields the pods that cannot start again, for example after a reboot. They keep the phase Running."""
+    last = {event.get("involvedObject", {}).get("uid"): event for event in sorted(warnings, key=get_event_time)}
+    blocking = sorted(filter(_is_blocking, last.values()), key=get_event_time)
+    for subject in (event["involvedObject"] for event in blocking[-BLOCKED_MAX:]):
+        selector = urlencode({"fieldSelector": f"metadata.name={subject.get('name')},status.phase=Running"})
+        for pod in reader.list_items(f"/api/v1/namespaces/{quote(subject['namespace'], safe='')}/pods?{selector}"):
+            is_running = any(
+                "running" in each.get("state", {}) for each in status_of(pod).get("containerStatuses") or ()
+            )
+            if pod["metadata"]["uid"] == subject.get("uid") and not is_running:
+                yield pod
+
+
+def _is_blocking(event: Object) -> bool:
+    return event.get("reason") in BLOCKING and bool(event.get("involvedObject", {}).get("namespace"))
 
 
 def _list_dead_webhooks(reader: Reader) -> Iterator[Object]:

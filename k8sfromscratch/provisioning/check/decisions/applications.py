@@ -10,7 +10,15 @@ from contextlib import suppress
 
 from k8sfromscratch.api.conditions import condition_of, conditions_of, is_condition_true
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, key_of, labels_of, spec_of, status_of
-from k8sfromscratch.api.pods.problems import describe_problem, find_cause, get_event_time, select_events, shorten
+from k8sfromscratch.api.pods.problems import (
+    describe_problem,
+    describe_reason,
+    find_cause,
+    find_warning,
+    get_event_time,
+    select_events,
+    shorten,
+)
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, LOCAL_PROVISIONER
 from k8sfromscratch.core.newest_default import find_newest_default
@@ -139,10 +147,12 @@ def _list_waiting(found: ApplicationObjects, now_s: float) -> Iterator[Finding]:
             cause = f"the namespace {key_of(namespace)} stays Terminating ({reason})"
             yield Finding("workloads", "", cause, "start the controller that removes these finalizers", is_warning=True)
     owners = set()
-    for pod in found.pending_pods:
+    for pod in (*found.pending_pods, *found.blocked_pods):
         metadata = pod["metadata"]
         node = spec_of(pod).get("nodeName", "")
         reason = find_cause(pod, found.warnings) if node else describe_problem(pod, found.warnings)
+        if pod in found.blocked_pods:  # its containers show only how they have ended
+            reason = describe_reason(find_warning(pod, found.warnings) or {})
         owner = metadata["namespace"], metadata.get("generateName") or metadata["name"]
         is_waiting = not is_deleting(pod) and not spec_of(pod).get("schedulingGates")
         if reason and is_waiting and owner not in owners and measure_age_s(pod, "creationTimestamp") > PENDING_S:

@@ -115,6 +115,8 @@ class ApplicationObjects:
     dead_webhooks: Sequence[Object] = ()
     """The `configuration`, `name`, `problem` and `is_required` of each webhook whose Service has no endpoints."""
     pending_pods: Sequence[Object] = ()
+    blocked_pods: Sequence[Object] = ()
+    """They have run before, and their volumes or their sandbox keep them from starting again."""
     refused_deployments: Sequence[Object] = ()
     ending_namespaces: Sequence[Object] = ()
     storage_classes: Sequence[Object] = ()

@@ -2,6 +2,7 @@
 
 import json
 from datetime import UTC, datetime
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -9,7 +10,7 @@ import pytest
 from k8sfromscratch.api.pods.problems import NO_SCHEDULER, describe_problem
 from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, LOCAL_PROVISIONER
 from k8sfromscratch.core.on_demand import WAITING
-from k8sfromscratch.machine_tool import objects
+from k8sfromscratch.machine_tool import application_objects, objects
 from k8sfromscratch.provisioning.check.decisions.addons import judge_addons, judge_edits
 from k8sfromscratch.provisioning.check.decisions.applications import (
     judge_applications,
@@ -112,6 +113,23 @@ def test_a_pending_pod_of_a_user_is_a_warning_with_the_error_of_the_registry() -
     assert [*judge_workloads(found, CREATED.timestamp() + 1)] == []
     (finding,) = judge_workloads(found, CREATED.timestamp() + 100)
     assert finding.is_warning and PULL_ERROR in finding.cause
+
+
+@pytest.mark.parametrize(
+    ("state", "reasons", "count"),
+    [
+        ({"terminated": {"exitCode": 255, "reason": "Unknown"}}, ["FailedMount"], 1),
+        ({"running": {}}, ["FailedMount"], 0),
+        (wait("CrashLoopBackOff"), ["FailedMount", "BackOff"], 0),
+    ],
+)
+def test_a_pod_that_cannot_start_again_is_a_warning(state: dict[str, Any], reasons: list[str], count: int) -> None:
+    subject = {"uid": "1", "namespace": "kube-system", "name": "coredns-1"}
+    events = [{"involvedObject": subject, "reason": reason, "message": "of another node"} for reason in reasons]
+    lists = {"/events?": events, "coredns-1%2Cstatus.phase%3DRunning": [build_pod(state=state)]}
+    reader = SimpleNamespace(list_items=lambda path: next((lists[part] for part in lists if part in path), []))
+    findings = judge_workloads(ApplicationObjects(**application_objects.read(reader, [])), CREATED.timestamp() + 100)
+    assert ["FailedMount: of another node" in finding.cause for finding in findings] == [True] * count
 
 
 @pytest.mark.parametrize("ready", [0, 1])
