@@ -132,6 +132,12 @@ def evict(api: Api, namespace: str, name: str) -> None:
     _evict(api, namespace, name)
 
 
+@repeated
+def delete_pod(api: Api, namespace: str, name: str) -> None:
+    """Unlike an eviction, it ignores disruption budgets. The object stays until its kubelet has ended the pod."""
+    api.request("DELETE", f"/api/v1/namespaces/{namespace}/pods/{name}")
+
+
 def _evict(api: Api, namespace: str, name: str) -> None:
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": namespace}}
     api.request("POST", f"/api/v1/namespaces/{namespace}/pods/{name}/eviction", eviction)

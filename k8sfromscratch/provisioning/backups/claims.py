@@ -33,6 +33,7 @@ from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     build_moved,
     list_local_volumes,
     list_own_volumes,
+    list_stranded,
     list_users,
     name_claim,
 )
@@ -206,7 +207,8 @@ class ClaimRefills:
         volumes = [refill.present for refill in refills if refill.present]
         node = volumes[0].node
         source = self._cluster.responding.get(node)
-        users = [key_of(pod) for pod in list_users(volumes, live["pods"])]
+        pods = list_users(volumes, live["pods"])
+        users = [key_of(pod) for pod in pods]
         if source is None:
             self.lost_nodes.add(node)
         elif users:
@@ -218,6 +220,8 @@ class ClaimRefills:
                 self._switch(refill, node)
         finally:
             uncordon_all(self.api, [node] if source and users else [])
+        for pod in list_stranded(pods, node) if source is None else ():
+            self.api.delete_pod(pod["metadata"]["namespace"], pod["metadata"]["name"])
 
     def _switch(self, refill: Refill, node: str) -> None:
         assert refill.live_volume is not None

@@ -85,5 +85,6 @@ def report_lost_nodes(deployment: Deployment, names: Collection[str]) -> None:
     """Only the user knows that a machine is lost. If it is only cut off, its pods must not run twice."""
     for name in sorted(names):
         deployment.report.notify(
-            f"The pods of {name} start elsewhere after `kfs cluster apply --prune` with a file that does not list it."
+            f"The StatefulSets' pods of {name} start elsewhere when it returns, or after `kfs cluster apply --prune` with a"
+            " file that does not list it."
         )

@@ -32,6 +32,9 @@ class ApiCalls:
     def evict(self, namespace: str, name: str) -> None:
         self._shell.call("nodes.evict", namespace=namespace, name=name)
 
+    def delete_pod(self, namespace: str, name: str) -> None:
+        self._shell.call("nodes.delete_pod", namespace=namespace, name=name)
+
     def revoke_node(self, name: str, time_s: float) -> str:
         return str(self._shell.call("nodes.revoke", name=name, time_s=time_s))
 

@@ -6,6 +6,7 @@ import pytest
 
 from tests.support.provisioner.clusters.database_cluster import Shop
 from tests.support.provisioner.clusters.fixtures import clusters as clusters
+from tests.support.provisioner.clusters.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -42,13 +43,24 @@ def test_a_deleted_namespace_returns_with_all_rows(shop):
     assert shop.verify("db") == rows
 
 
+def test_the_database_follows_its_restored_claim_if_its_machine_returns(shop):
+    rows = shop.transact()
+    shop.back_up()
+    shop.transact()
+    shop.machines.power_off("worker-1")
+    shop.restore("--claim=shop/data-db-0")
+    shop.machines.start("worker-1")
+    wait_until(lambda: shop.kubectl("get", "pods", "--field-selector=spec.nodeName=worker-2", "--output=name"), 600)
+    assert shop.verify("db") == rows
+
+
 def test_the_database_of_a_lost_machine_returns_on_another_one(shop):
     cluster = shop.cluster
     rows = shop.transact()
     shop.back_up()
     shop.transact()
-    shop.machines.power_off("worker-1")
-    cluster.write(workers=[shop.machines.listed("worker-2")])
+    shop.machines.power_off("worker-2")
+    cluster.write(workers=[shop.machines.listed("worker-1")])
     refused = cluster.kfs("apply", "--prune", status=1)
     assert re.search(
         r"its backup is \d+ \w+ old.*kfs cluster restore --claim shop/data-db-0", refused.stdout + refused.stderr

@@ -282,6 +282,11 @@ class FakeRemote(SharedCalls):
             node.pods = tuple(each for each in node.pods if each != f"{namespace}/{name}")
 
     @changing
+    def delete_pod(self, namespace: str, name: str) -> None:
+        """The pod stays, because only that of a lost node is deleted."""
+        self._get_api(writes=True)
+
+    @changing
     def revoke_node(self, name: str, time_s: float) -> str:
         moment = time.gmtime(max(time_s, self._network.clock.now().timestamp()))
         entry = self._get_api(writes=True).revoked[name] = time.strftime("%Y-%m-%dT%H:%M:%SZ", moment)

@@ -20,6 +20,7 @@ SHARED_DIRECTORY = "/var/lib/k8sfromscratch/shared"
 BINDING_ANNOTATIONS = ("pv.kubernetes.io/", "volume.kubernetes.io/", "volume.beta.kubernetes.io/storage-provisioner")
 """The beginnings of the annotations that a claim gets with its volume."""
 CORDON = ("node.kubernetes.io/unschedulable", "", "NoSchedule")
+UNREACHABLE = ("node.kubernetes.io/unreachable", "", "NoExecute")
 METADATA_BYTES = 1024
 SPARE_BYTES = 512 * 2**20
 """What a node keeps free beside its new volumes and its kubelet's thresholds, for the pods' images and growth."""
@@ -140,6 +141,22 @@ def list_returning(pods: Sequence[Object]) -> list[str]:
         if controller_of(pod)
         and any(tolerates(toleration, CORDON) for toleration in spec_of(pod).get("tolerations", ()))
     ]
+
+
+def list_stranded(pods: Sequence[Object], node: str) -> list[Object]:
+    """Returns the pods of a lost node that are deleted when their volumes leave it, so that they never use the old files.
+
+    A StatefulSet replaces its pod only after that has ended. Other controllers do so at once, so their pods remain if they
+    are meant to outlast the loss of their node.
+    """
+
+    def may_be_deleted(pod: Object) -> bool:
+        lasting = (each for each in spec_of(pod).get("tolerations", ()) if each.get("tolerationSeconds") is None)
+        if not (owner := controller_of(pod)):
+            return False
+        return owner.get("kind") == "StatefulSet" or not any(tolerates(each, UNREACHABLE) for each in lasting)
+
+    return [pod for pod in pods if spec_of(pod).get("nodeName") == node and may_be_deleted(pod)]
 
 
 def list_claims(pod: Object) -> list[str]:

@@ -10,6 +10,7 @@ from k8sfromscratch.core.lifecycle.volume_copies import Copy
 from k8sfromscratch.provisioning.backups.saved_parts import SavedClaim, SavedPart
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.decisions.local_volumes import list_stranded
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines import restore_calls
 from tests.support.fake_machines.restore_calls import locate_copy
@@ -69,6 +70,18 @@ def test_the_volume_of_a_lost_machine_goes_to_another_node(site, restore):
         {"db": b"saved"},
     )
     assert "apply --prune" in site.notes
+    assert "master-1 delete_pod" in site.list_calls(), "the pod would keep its node if that returns"
+
+
+@pytest.mark.parametrize(
+    ("kind", "seconds", "is_deleted"),
+    [("StatefulSet", None, True), ("ReplicaSet", 300, True), ("ReplicaSet", None, False), ("", 300, False)],
+)
+def test_a_pod_of_a_lost_machine_stays_if_it_would_run_twice_or_never_again(kind, seconds, is_deleted):
+    toleration = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "tolerationSeconds": seconds}
+    metadata = {"ownerReferences": [{"kind": kind, "controller": True}] if kind else []}
+    pod = {"metadata": metadata, "spec": {"nodeName": "worker-1", "tolerations": [toleration]}}
+    assert (list_stranded([pod], "worker-1"), list_stranded([pod], "worker-2")) == ([pod] * is_deleted, [])
 
 
 def test_a_deleted_volume_returns_with_its_last_writes_before_the_objects(site, restore):
