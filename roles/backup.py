@@ -28,7 +28,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.model.sections import storage
-from k8sfromscratch.provisioning.model.sections.storage import Backups
+from k8sfromscratch.provisioning.model.sections.storage import Backups, open_credentials
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
 from k8sfromscratch.provisioning.operations.facts import CommandSucceeds, Files, Texts, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps
@@ -78,10 +78,12 @@ def _describe_store(machine: Machine, setting: Backups) -> tuple[dict[str, Any],
     """Returns the `StoreFlags` and their files. A worker learns nothing about a bucket."""
     if not machine.is_master:
         return {"destination": storage.DIRECTORY}, []
-    sources = {"s3_credentials": setting.s3.credentials_file, "s3_ca": setting.s3.ca_file}
-    inputs = {
-        f"{name}_file": File(f"{DIRECTORY}/{name}", read_user_text(file)) for name, file in sources.items() if file
+    credentials, authority = setting.s3.credentials_file, setting.s3.ca_file
+    texts = {
+        "s3_credentials": credentials and open_credentials(credentials),
+        "s3_ca": authority and read_user_text(authority),
     }
+    inputs = {f"{name}_file": File(f"{DIRECTORY}/{name}", text) for name, text in texts.items() if text}
     flags = {"destination": setting.place, "s3_endpoint": setting.s3.endpoint, "s3_region": setting.s3.region}
     return flags | {flag: file.path for flag, file in inputs.items()}, [*inputs.values()]
 

@@ -1,4 +1,4 @@
-# Your own machines. Replace the addresses and the webhook. They make backups each hour by default.
+# Your own machines. Replace the addresses, the webhook and the bucket. They make backups each hour by default.
 extends: base.yaml
 name: production
 provider: ssh
@@ -12,7 +12,10 @@ workers:
   - {name: worker-2, address: 192.0.2.22}
 api_virtual_address: 192.0.2.10
 load_balancer_addresses: 192.0.2.200-192.0.2.210
-alerts: {webhook: https://alerts.example.org/hook}
+alerts: {webhook: https://alerts.example.org/hook}  # for a URL with a token, name an encrypted file in passwords/
+backups:
+  destination: s3://shop-backups/production
+  s3: {credentials_file: bucket.env}
 manifests:
   - {path: passwords/production.yaml, namespace: shop}
   - {path: shop.yaml, namespace: shop}

@@ -23,7 +23,7 @@ spec:
       - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
       containers:
       - name: web
-        image: busybox
+        image: busybox  # a lab has it, and your own machines pull it
         imagePullPolicy: IfNotPresent
         command:
         - sh

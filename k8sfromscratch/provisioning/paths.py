@@ -81,7 +81,11 @@ def read_user_text(path: Path | str) -> str:
 
     Raises OSError and ValueError.
     """
-    content = Path(path).read_bytes()
+    return decode_user_text(Path(path).read_bytes(), path)
+
+
+def decode_user_text(content: bytes, path: Path | str) -> str:
+    """Raises ValueError, which names `path`."""
     try:
         return content.decode(json.detect_encoding(content)).replace("\r\n", "\n")
     except UnicodeDecodeError as error:

@@ -20,7 +20,7 @@ from k8sfromscratch.common.bounded_cache import cached
 from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import InputUnavailable
-from k8sfromscratch.provisioning.paths import read_user_text
+from k8sfromscratch.provisioning.paths import decode_user_text, read_user_text
 from k8sfromscratch.provisioning.shell import is_installed
 
 Format = Literal["yaml", "json", "dotenv", "ini", "binary"]
@@ -85,6 +85,12 @@ def read_plain(file: Path, keys: tuple[str, ...] = ()) -> bytes:
     return decrypt(read_user_text(file), file, keys) if is_encrypted(file) else file.read_bytes()
 
 
+def read_text(path: Path | str, keys: tuple[str, ...] = ()) -> str:
+    """Like `read_user_text`, for a file that may be encrypted. Raises InputUnavailable, OSError and ValueError."""
+    file, text = Path(path), read_user_text(path)
+    return decode_user_text(decrypt(text, file, keys), file) if find_format(text, file.name) else text
+
+
 def decrypt(text: str, file: Path, keys: tuple[str, ...] = ()) -> bytes:
     """Returns the plain content of an encrypted text, which is from `file`. Raises InputUnavailable."""
     kind = find_format(text, file.name) or "yaml"
@@ -134,7 +140,7 @@ def _list_secrets(text: str, plain: bytes, kind: Format, keys: tuple[str, ...]) 
     try:
         documents = zip(_parse(text, kind), _parse(plain.decode(), kind), strict=False)
     except (yaml.YAMLError, ValueError):
-        yield plain
+        yield from (plain, plain.strip())
         yield from re.findall(rb"""[:=][ \t]*["']?([^\r\n]*[^\s"',])""", plain)
         return
     for encrypted, document in documents:

@@ -15,9 +15,9 @@ from k8sfromscratch.machine_tool.layout import (
     KUBERNETES,
     PKI,
 )
+from k8sfromscratch.provisioning import sops
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.files import File, render
-from k8sfromscratch.provisioning.paths import read_user_text
 
 LEASE_DURATION_S = 15.0
 RENEW_DEADLINE_S = 10.0
@@ -153,4 +153,4 @@ def _build_leader_flags(machine: Machine) -> dict[str, Any]:
 
 def _copy(source: str | None, path: str, owner: str) -> list[File]:
     """Returns a copy of the control host's file, if a setting names one."""
-    return [File(path, read_user_text(source), owner=owner)] if source else []
+    return [File(path, sops.read_text(source), owner=owner)] if source else []

@@ -8,7 +8,7 @@ import re
 import shutil
 import tempfile
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from datetime import timedelta
 from functools import partial
@@ -73,7 +73,7 @@ def open_store(flags: StoreFlags) -> Store:
         flags.destination,
         endpoint=flags.s3_endpoint,
         region=flags.s3_region,
-        credentials_file=flags.s3_credentials_file,
+        credentials=_read_credentials(Path(flags.s3_credentials_file)) if flags.s3_credentials_file else {},
         ca_file=flags.s3_ca_file,
     )
 
@@ -137,10 +137,10 @@ class Directory:
 
 
 class Bucket:
-    """`s3://BUCKET/PREFIX`. Without `credentials_file`, credentials in variables or the machine's role apply."""
+    """`s3://BUCKET/PREFIX`. `credentials` are from `parse_credentials`. Without them, variables or the machine's role apply."""
 
     def __init__(
-        self, url: str, *, endpoint: str = "", region: str, credentials_file: str = "", ca_file: str = ""
+        self, url: str, *, endpoint: str = "", region: str, credentials: Mapping[str, str], ca_file: str = ""
     ) -> None:
         from obstore.store import S3Store  # a large library, which few clusters need
 
@@ -148,10 +148,10 @@ class Bucket:
         bucket, _, prefix = url.removeprefix(S3).partition("/")
         config: Any = {"region": region, **({"endpoint": endpoint} if endpoint else {})}
         config["disable_bulk_delete"] = True  # some compatible services lack the call for many objects
-        config |= read_credentials(Path(credentials_file)) if credentials_file else {}
+        config |= credentials
         client: Any = {"allow_http": endpoint.startswith("http://"), "timeout": REQUEST_TIMEOUT}
         client |= {"root_certificate": Path(ca_file).read_bytes()} if ca_file else {}
-        with _CREATING, self._explaining(), _hide_variables(keeps_credentials=not credentials_file):
+        with _CREATING, self._explaining(), _hide_variables(keeps_credentials=not credentials):
             self._store = S3Store(
                 bucket,
                 prefix=prefix.strip("/") or None,
@@ -238,7 +238,7 @@ def _hide_variables(*, keeps_credentials: bool) -> Iterator[None]:
         os.environ.update(hidden)
 
 
-def read_credentials(file: Path) -> dict[str, str]:
+def _read_credentials(file: Path) -> dict[str, str]:
     """Raises BackupError, OSError."""
     return parse_credentials(file.read_text(errors="replace"), str(file))
 

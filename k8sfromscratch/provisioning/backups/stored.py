@@ -7,11 +7,12 @@ from pathlib import Path
 from typing import IO, Any
 
 from k8sfromscratch.components.backup.archive import create_file
-from k8sfromscratch.components.backup.stores import Bucket
+from k8sfromscratch.components.backup.stores import Bucket, parse_credentials
 from k8sfromscratch.core.lifecycle.backups import sort_backups
 from k8sfromscratch.provisioning.backups.opening import converting_errors
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.sections.storage import open_credentials
 
 LATEST = "latest"
 
@@ -24,8 +25,11 @@ class Stored:
 
 def list_bucket(setting: Mapping[str, Any]) -> dict[str, Stored]:
     """Returns the files in the destination of the setting `backups`, by name. Raises ProvisioningError."""
+    access = dict(setting["s3"])
+    file = access.pop("credentials_file", None)
+    credentials = parse_credentials(open_credentials(file), file) if file else {}
     with converting_errors():
-        bucket = Bucket(setting["destination"], **setting["s3"])
+        bucket = Bucket(setting["destination"], credentials=credentials, **access)
         return {name: Stored(size, partial(bucket.get, name)) for name, size in bucket.list_sizes().items()}
 
 

@@ -5,6 +5,7 @@ import getpass
 import logging
 import os
 import sys
+from dataclasses import replace
 from functools import partial
 
 from k8sfromscratch.linux.file_locks import lock_file
@@ -15,6 +16,7 @@ from k8sfromscratch.provisioning.commands import sources
 from k8sfromscratch.provisioning.commands.own import OwnCluster
 from k8sfromscratch.provisioning.errors import InputUnavailable, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.files import quote_for_systemd, render
+from k8sfromscratch.provisioning.history.input_files import list_input_files
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import loader
@@ -99,12 +101,13 @@ def _begin_log() -> None:
 
 
 def _select_key_variables(file: ClusterFile) -> dict[str, str]:
-    """Returns the variables with which sops finds the key of the applied file. All users can read a unit."""
-    if not file.encryption.texts:
+    """Returns the variables with which sops finds the key of the settings. All users can read a unit."""
+    settings = {name: value for name, value in file.values.items() if name != "manifests"}
+    if not file.encryption.texts and not any(map(sops.is_encrypted, list_input_files(replace(file, values=settings)))):
         return {}
     if os.environ.get("SOPS_AGE_KEY"):
         raise SpecError(
-            "the unit needs a key of the encrypted cluster file, but must not contain one: replace SOPS_AGE_KEY with"
+            "the unit needs a key of the encrypted settings, but must not contain one: replace SOPS_AGE_KEY with"
             " a file in SOPS_AGE_KEY_FILE",
             code=Code.INVALID_ARGUMENTS,
         )

@@ -10,7 +10,6 @@ from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.provisioning import sops
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.model.sections.manifests import Source, is_url
-from k8sfromscratch.provisioning.paths import read_user_text
 
 
 def build_values_flags(source: Source) -> list[str]:
@@ -59,7 +58,7 @@ def _has_encrypted_files(source: Source) -> bool:
 
 def _read_documents(file: Path) -> list[dict[str, Any]]:
     try:
-        text = sops.read_plain(file, ("values",)).decode() if sops.is_encrypted(file) else read_user_text(file)
+        text = sops.read_text(file, ("values",))
         documents = [yaml_body.parse(part.encode())[0] for part in re.split(r"(?m)^(?=---(?:\s|$))", text)]
     except (BadRequest, ValueError) as error:
         raise CommandFailed(f"{file}: {error}") from None

@@ -11,13 +11,13 @@ from typing import Any
 
 from k8sfromscratch.core.lifecycle.backups import format_time
 from k8sfromscratch.machine_tool.layout import ETCD_DATA
+from k8sfromscratch.provisioning import sops
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure, once
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.members.decisions.external_etcd import Content, check_store
 from k8sfromscratch.provisioning.model.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.model.sections.storage import ExternalEtcd
-from k8sfromscratch.provisioning.paths import read_user_text
 from k8sfromscratch.provisioning.plan import Change
 
 
@@ -53,7 +53,7 @@ def _check(deployment: Deployment, reader: Master) -> None:
     masters = deployment.active_masters
     title = f"external_etcd ({', '.join(setting.endpoints)}) cannot be used"
     files = {"ca": setting.ca_file, "certificate": setting.cert_file, "key": setting.key_file}
-    access = {name: read_user_text(file) for name, file in files.items() if file}
+    access = {name: sops.read_text(file) for name, file in files.items() if file}
     try:
         wanted = _read_content(reader, {"endpoints": setting.endpoints, **access})
     except StepFailed as error:

@@ -15,7 +15,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from k8sfromscratch.core.images.registry_hosts import DEFAULT, InvalidRegistryHosts, parse_registry_hosts
-from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
+from k8sfromscratch.provisioning import sops
+from k8sfromscratch.provisioning.paths import resolve_path
 
 HOSTS = "hosts.toml"
 CERTIFICATES = (".crt", ".cert", ".key")
@@ -37,7 +38,7 @@ def read_registries(directory: str) -> dict[str, str]:
     if not directory:
         return {}
     root = Path(directory)
-    found = {str(path.relative_to(root)): read_user_text(path) for path in sorted(root.glob("*/*")) if path.is_file()}
+    found = {str(path.relative_to(root)): sops.read_text(path) for path in sorted(root.glob("*/*")) if path.is_file()}
     for name, content in found.items():
         registry, _, file = name.partition("/")
         if file != HOSTS and not file.endswith(CERTIFICATES):

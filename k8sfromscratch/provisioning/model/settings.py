@@ -22,7 +22,7 @@ from pydantic import AfterValidator, Field, field_validator, model_validator
 
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.core.network.load_balancers.address_pools import parse_range
-from k8sfromscratch.provisioning import decrypted
+from k8sfromscratch.provisioning import decrypted, sops
 from k8sfromscratch.provisioning.model import yaml_12
 from k8sfromscratch.provisioning.model.decisions.collisions import Kind, Use, check_collisions
 from k8sfromscratch.provisioning.model.ip_families import (
@@ -55,7 +55,7 @@ from k8sfromscratch.provisioning.model.sections.storage import (
     SharedStorage,
 )
 from k8sfromscratch.provisioning.model.sections.users import Users
-from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
+from k8sfromscratch.provisioning.paths import resolve_path
 
 
 def describe_problem(problem: Any) -> str:
@@ -98,7 +98,7 @@ def _check_file(path: str, model: str) -> str:
 
     file = resolve_path(path)
     try:
-        text = read_user_text(file)
+        text = sops.read_text(file)
     except OSError as error:
         raise ValueError(f"{file}: {error.strerror}") from error
     try:

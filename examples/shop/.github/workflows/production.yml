@@ -45,7 +45,10 @@ jobs:
       - uses: actions/download-artifact@v5
         with: {name: plan, path: "${{ runner.temp }}"}
       - env:
-          SSH_KEY: ${{ secrets.SSH_KEY }}  # a secret of the environment
+          SSH_KEY: ${{ secrets.SSH_KEY }}  # a secret of the environment, like BUCKET_AGE_KEY
+          SOPS_AGE_KEY: |
+            ${{ secrets.SOPS_AGE_KEY }}
+            ${{ secrets.BUCKET_AGE_KEY }}
           KNOWN_HOSTS: ${{ vars.KNOWN_HOSTS }}  # the host keys of the machines
           KFS_STATE_DIR: ${{ runner.temp }}/state  # the cluster's keys end with the job
         run: |

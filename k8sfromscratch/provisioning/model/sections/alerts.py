@@ -15,9 +15,10 @@ from urllib.parse import urlsplit
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 from pydantic_core import PydanticCustomError
 
+from k8sfromscratch.provisioning import sops
 from k8sfromscratch.provisioning.model.sections.credentials import SECRET, SECRET_ERROR, check_url
 from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, LocalPath, Section
-from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
+from k8sfromscratch.provisioning.paths import resolve_path
 
 
 def _check_http_url(text: str) -> str:
@@ -36,7 +37,7 @@ def _check_http_url(text: str) -> str:
 def read_secret(path: str) -> str:
     """Returns the only line of a file. Raises ValueError."""
     try:
-        lines = read_user_text(path).strip("\n").split("\n")
+        lines = sops.read_text(path).strip("\n").split("\n")
     except OSError as error:
         raise ValueError(f"the file cannot be read ({error.strerror})") from None
     if len(lines) > 1 or not lines[0]:

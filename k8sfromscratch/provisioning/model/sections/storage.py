@@ -4,15 +4,19 @@ import hashlib
 import posixpath
 import re
 import ssl
+from pathlib import Path
 from typing import Annotated, Self
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, field_validator, model_validator
 
 from k8sfromscratch.components.etcd.initial import check_url
 from k8sfromscratch.machine_tool.layout import NFS_MOUNTS
+from k8sfromscratch.provisioning import sops
+from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.model.sections.credentials import SECRET, URL, Url, hide_password
 from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, LocalPath, Section, is_stored, parse_yaml
-from k8sfromscratch.provisioning.paths import read_user_text, refuse_variable
+from k8sfromscratch.provisioning.paths import refuse_variable
 from k8sfromscratch.volume_store.shared import Source
 
 DIRECTORY = "/var/backups/k8sfromscratch"
@@ -35,15 +39,29 @@ class S3(Section):
     @field_validator("credentials_file")
     @classmethod
     def _check_credentials(cls, path: str | None) -> str | None:
-        from k8sfromscratch.components.backup.errors import BackupError  # few clusters need these
-        from k8sfromscratch.components.backup.stores import parse_credentials
-
-        try:
-            if path:
-                parse_credentials(read_user_text(path), path)
-        except (BackupError, OSError) as error:
-            raise ValueError(str(error)) from error
+        """A job that only plans needs no key of an encrypted file."""
+        if path and not sops.is_encrypted(Path(path)):
+            _read_credentials(path)
         return path
+
+
+def open_credentials(path: str) -> str:
+    """Returns the plain text of a `credentials_file`. Raises ProvisioningError if it is not valid."""
+    try:
+        return _read_credentials(path)
+    except ValueError as error:
+        raise SpecError(f"backups.s3.credentials_file: {error}", code=Code.INVALID_SETTING) from None
+
+
+def _read_credentials(path: str) -> str:
+    from k8sfromscratch.components.backup.errors import BackupError  # few clusters need these
+    from k8sfromscratch.components.backup.stores import parse_credentials
+
+    try:
+        parse_credentials(text := sops.read_text(path), path)
+    except (BackupError, OSError) as error:
+        raise ValueError(str(error)) from error
+    return text
 
 
 def _check_recipient(text: str) -> str:
@@ -181,7 +199,7 @@ class ExternalEtcd(Section):
         try:
             if self.ca_file:
                 context.load_verify_locations(self.ca_file)
-            if self.cert_file:
+            if self.cert_file and not sops.is_encrypted(Path(str(self.key_file))):  # the deployment tries that one
                 context.load_cert_chain(self.cert_file, self.key_file, password="")
         except OSError as error:
             raise ValueError(

@@ -87,16 +87,17 @@ def test_the_shell_provides_only_credentials_that_the_cluster_file_lacks(
         monkeypatch.setenv(f"AWS_{name}", "of-the-shell")
     monkeypatch.setenv(f"AWS_{variable}", f"{url}/other" if "URL" in variable else "true")
     before = dict(os.environ)
-    (file := tmp_path / "credentials").write_text("aws_access_key_id = of-the-file\naws_secret_access_key = s\n")
-    Bucket("s3://backups", endpoint=url, region="r", credentials_file=str(file) if has_file else "").put("a", file)
+    (file := tmp_path / "backup").touch()
+    credentials = {"access_key_id": "of-the-file", "secret_access_key": "s"} if has_file else {}
+    Bucket("s3://backups", endpoint=url, region="r", credentials=credentials).put("a", file)
     (request,) = requests
     assert request.startswith("/backups/a\n")
     assert (request.count("of-the-file"), request.count("of-the-shell")) == ((1, 0) if has_file else (0, 2))
     assert dict(os.environ) == before
 
 
-def test_a_backup_is_deleted_without_the_call_for_many_objects(service: tuple[str, list[str]], tmp_path: Path) -> None:
+def test_a_backup_is_deleted_without_the_call_for_many_objects(service: tuple[str, list[str]]) -> None:
     url, requests = service
-    (file := tmp_path / "credentials").write_text("aws_access_key_id = a\naws_secret_access_key = s\n")
-    Bucket("s3://backups/shop", endpoint=url, region="r", credentials_file=str(file)).delete("old")
+    credentials = {"access_key_id": "a", "secret_access_key": "s"}
+    Bucket("s3://backups/shop", endpoint=url, region="r", credentials=credentials).delete("old")
     assert requests == ["DELETE /backups/shop/old"]

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.backup.stores import parse_credentials
 from k8sfromscratch.provisioning import sops as decryption
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
@@ -15,6 +16,7 @@ from k8sfromscratch.provisioning.manifests.releases import render_without_cluste
 from k8sfromscratch.provisioning.manifests.steps import list_contents
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.sections.manifests import Source
+from k8sfromscratch.provisioning.model.sections.storage import open_credentials
 from k8sfromscratch.provisioning.providers import loader
 from tests.support.checks.error_codes import naming
 from tests.support.plain_secrets import find_plain_secrets, record_programs
@@ -204,3 +206,11 @@ def test_an_operators_object_stays_encrypted(write) -> None:
     write({}, {"a.yaml": text}, ONLY_DATA)
     (found,) = read_source(Source(path="encrypted"))
     assert decryption.is_token(found["stringData"]["password"]) and "sops" in found
+
+
+@pytest.mark.parametrize("name", ["bucket", "bucket.env", "bucket.ini"])
+def test_the_credentials_of_a_bucket(sops: Sops, name: str) -> None:
+    section = "[default]\n" if name.endswith(".ini") else ""
+    sops.encrypt(Path(name), text=f"{section}aws_access_key_id=cluster\naws_secret_access_key={SECRET}\n")
+    assert parse_credentials(open_credentials(name), name) == {"access_key_id": "cluster", "secret_access_key": SECRET}
+    assert SECRET not in str(ProvisioningError(SECRET))

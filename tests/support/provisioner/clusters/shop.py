@@ -38,3 +38,7 @@ def run_nightly_tests(clusters: Clusters, folder: Path, extras: str, timeout_s: 
     decrypt = """sops decrypt --extract '["data"]["password"]' passwords/staging.yaml | base64 --decode"""
     password = run(["sh", "-c", decrypt], cwd=copy, env=variables | {"SOPS_AGE_KEY_FILE": "../shop.key"}).stdout
     assert len(password) == 32 and find_plain_secrets([password], [copy], {"the output": output}) == []
+    for key, opens in (("bucket", True), ("shop", False)):
+        with_key = variables | {"SOPS_AGE_KEY_FILE": f"../{key}.key"}
+        found = run(["sh", "-c", "sops decrypt bucket.env || :"], cwd=copy, env=with_key).stdout
+        assert ("YOUR_SECRET" in found) == opens, "the job `plan` has only shop.key"
