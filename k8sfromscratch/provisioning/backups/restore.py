@@ -47,6 +47,7 @@ from k8sfromscratch.provisioning.model.decisions.revocations import select_resto
 from k8sfromscratch.provisioning.model.decisions.topology import Node, Refused
 from k8sfromscratch.provisioning.model.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.preflight.observed_cluster import observe_cluster
+from k8sfromscratch.provisioning.users.users import check_name_after_restore
 
 CONTROL_PLANE = ("kube-controller-manager", "kube-scheduler", "kube-apiserver", "etcd")
 NODE_SERVICES = ("kubelet", "kube-proxy", "flanneld", "apiserver-balancer")
@@ -99,6 +100,7 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     copies = run_on_all(lambda master: master.remote.read_keys(), deployment.active_masters)
     copies_by_name = {master.name: copy for master, copy in copies.items()}
     keys = select_restored_keys(backup.keys, [own_keys, *copies.values()])
+    check_name_after_restore(deployment, keys)
     revoked = _collect_revocations(deployment, [backup.keys, *copies.values(), own_keys], lost_nodes)
     volumes = RestoredVolumes(read_moved_volumes(keys.files) | observe_cluster(deployment).volume_nodes)
     stored, unusable = select_copies(deployment, manifest)

@@ -21,6 +21,7 @@ from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import update_copies
 from k8sfromscratch.provisioning.manifests.connection import NoCluster, connect
 from k8sfromscratch.provisioning.model.decisions.people import (
+    People,
     Transition,
     change_users,
     find_name_problem,
@@ -33,10 +34,11 @@ from k8sfromscratch.provisioning.users import rights
 from k8sfromscratch.provisioning.users.decisions.bindings import describe_roles
 
 
-def _find_transition(deployment: Deployment) -> Transition:
+def _find_transition(deployment: Deployment, keys: KeySet | None = None) -> Transition:
+    """`keys` replace the present ones."""
     users = deployment.settings.users
     declared = {user.name for user in users if user.has_keys}
-    people = deployment.key_store.read_people()
+    people = parse_people(keys) if keys else deployment.key_store.read_people()
     return change_users(people, list_admins(users), declared, format_time(deployment.clock.now()))
 
 
@@ -45,8 +47,16 @@ def check_own_name(deployment: Deployment, keys: KeySet | None = None) -> None:
 
     It judges by the cluster file. Before a take-over, it judges by the record among the `keys`.
     """
+    _check_name(deployment, parse_people(keys) if keys else _find_transition(deployment).people)
+
+
+def check_name_after_restore(deployment: Deployment, keys: KeySet) -> None:
+    """Raises StepFailed if `check_own_name` would refuse the deployment that follows the restore of these keys."""
+    _check_name(deployment, _find_transition(deployment, keys).people)
+
+
+def _check_name(deployment: Deployment, people: People) -> None:
     name = find_own_name(deployment.data)
-    people = parse_people(keys) if keys else _find_transition(deployment).people
     if problem := find_name_problem(name, people):
         raise StepFailed(
             f"this computer acts as {name}, but {problem}: let an administrator deploy, or set"

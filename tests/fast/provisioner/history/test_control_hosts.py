@@ -156,3 +156,9 @@ def test_check_fails_until_the_keys_of_a_leaving_colleague_are_replaced(
     rotate_completely(site)
     site.run(tasks.check)
     refuse(bob, naming(Code.USER_NOT_ADMIN), partial(bob.run, tasks.take_over))
+
+
+def test_a_restore_refuses_a_user_who_is_no_admin_before_any_change(site: Site, bob: Site) -> None:
+    restore = build_restore(bob, back_up(site))
+    bob.settings["users"] = [{"name": "bob", "role": "edit"}]
+    refuse(bob, naming(Code.USER_NOT_ADMIN, "bob"), restore)
