@@ -10,7 +10,7 @@ from urllib.parse import quote, urlencode
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of, status_of
-from k8sfromscratch.api.pods.problems import get_event_time
+from k8sfromscratch.api.pods.problems import find_obstacle, get_event_time, is_obstacle
 from k8sfromscratch.machine_tool.api import Reader
 from k8sfromscratch.machine_tool.check_pods.pod_test_objects import NAME
 from k8sfromscratch.machine_tool.pod_test import list_ready_endpoints, list_slices
@@ -20,7 +20,6 @@ EVENTS_MAX = 5000
 """A diagnosis names only a few pods. The limits keep it fast in a cluster with thousands of pending ones."""
 BLOCKED_MAX = 20
 """Each of these pods costs a request."""
-BLOCKING = ("FailedAttachVolume", "FailedMount", "FailedMapVolume", "FailedCreatePodSandBox")
 WEBHOOK_KINDS = ("mutatingwebhookconfiguration", "validatingwebhookconfiguration")
 SYSTEM = "namespaces/kube-system"
 
@@ -66,15 +65,12 @@ def _list_blocked(reader: Reader, warnings: Sequence[Object]) -> Iterator[Object
     for subject in (event["involvedObject"] for event in blocking[-BLOCKED_MAX:]):
         selector = urlencode({"fieldSelector": f"metadata.name={subject.get('name')},status.phase=Running"})
         for pod in reader.list_items(f"/api/v1/namespaces/{quote(subject['namespace'], safe='')}/pods?{selector}"):
-            is_running = any(
-                "running" in each.get("state", {}) for each in status_of(pod).get("containerStatuses") or ()
-            )
-            if pod["metadata"]["uid"] == subject.get("uid") and not is_running:
+            if find_obstacle(pod, warnings):
                 yield pod
 
 
 def _is_blocking(event: Object) -> bool:
-    return event.get("reason") in BLOCKING and bool(event.get("involvedObject", {}).get("namespace"))
+    return is_obstacle(event) and bool(event.get("involvedObject", {}).get("namespace"))
 
 
 def _list_dead_webhooks(reader: Reader) -> Iterator[Object]:

@@ -12,6 +12,9 @@ from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object, metadata_of, spec_of, status_of
 
 SYMPTOMS = ("ContainerCreating", "PodInitializing", "ImagePullBackOff", "CrashLoopBackOff")
+VOLUME_PROBLEMS = ("FailedMount", "FailedAttachVolume", "FailedMapVolume")
+SANDBOX_PROBLEMS = ("FailedCreatePodSandBox", "NetworkNotReady")
+"""Reasons of Events for problems before the first container."""
 NO_SCHEDULER = "no scheduler has processed it"
 HEAD_CHARACTERS = 150
 TAIL_CHARACTERS = 350
@@ -46,17 +49,33 @@ def describe_reason(source: Object) -> str:
     return shorten(": ".join(filter(None, (source.get("reason"), source.get("message")))))
 
 
-def find_cause(pod: Object, warnings: Iterable[Object]) -> str:
+def find_cause(pod: Object, warnings: Sequence[Object]) -> str:
     """Returns the error that keeps the pod from running, or "" if no component has reported one."""
     status = status_of(pod)
     if not spec_of(pod).get("nodeName"):
         return describe_reason(condition_of(pod, "PodScheduled") or {})
     if status.get("reason"):
         return describe_reason(status)
+    if obstacle := find_obstacle(pod, warnings):
+        return describe_reason(obstacle)
     for container in _list_unready_containers(pod):
         if cause := _explain_container(container):
             return cause
     return describe_reason(find_warning(pod, warnings) or {})
+
+
+def find_obstacle(pod: Object, warnings: Iterable[Object]) -> Object | None:
+    """Returns the Event about the volume or the sandbox that keeps a pod from starting again, for example after a reboot.
+
+    Such a pod keeps the phase Running, and its containers show only how they have ended.
+    """
+    states = [container.get("state") or {} for container in status_of(pod).get("containerStatuses") or ()]
+    has_ended = status_of(pod).get("phase") == "Running" and not any("running" in state for state in states)
+    return next(filter(is_obstacle, select_events(pod, warnings)[-1:]), None) if has_ended else None
+
+
+def is_obstacle(event: Object) -> bool:
+    return event.get("reason") in (*VOLUME_PROBLEMS, *SANDBOX_PROBLEMS)
 
 
 def find_warning(pod: Object, warnings: Iterable[Object]) -> Object | None:
@@ -65,7 +84,7 @@ def find_warning(pod: Object, warnings: Iterable[Object]) -> Object | None:
     return causes[-1] if causes else None
 
 
-def describe_problem(pod: Object, warnings: Iterable[Object] | None = None) -> str:
+def describe_problem(pod: Object, warnings: Sequence[Object] | None = None) -> str:
     """Returns the result of `find_cause`, or else the state in which the pod waits. All messages of the provisioner use it.
 
     `warnings` is None if the caller has not read the Events.

@@ -2,7 +2,7 @@
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
-from k8sfromscratch.api.pods.problems import describe_reason, find_warning
+from k8sfromscratch.api.pods.problems import SANDBOX_PROBLEMS, describe_reason, find_obstacle, find_warning, is_obstacle
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.pods.needs import is_waiting
@@ -11,10 +11,6 @@ from k8sfromscratch.tools.explain.deletion import explain_deletion
 from k8sfromscratch.tools.explain.machines import explain_lost_node, explain_refused_eviction
 from k8sfromscratch.tools.explain.placement import place_pod
 from k8sfromscratch.tools.explain.types import Explanation, NodeResult, Snapshot, as_sentence
-
-VOLUME_PROBLEMS = ("FailedMount", "FailedAttachVolume", "FailedMapVolume")
-SANDBOX_PROBLEMS = ("FailedCreatePodSandBox", "NetworkNotReady")
-"""Reasons of events for problems before the first container."""
 
 _FAILURES = {
     "Evicted": "Request the memory and storage that the pod needs, so that the kubelet evicts others first.",
@@ -39,6 +35,7 @@ def explain_pod(pod: Object, snapshot: Snapshot) -> Explanation:
         return _explain_unscheduled(pod, snapshot)
     return (
         explain_lost_node(pod, snapshot)
+        or _explain_restart(pod, snapshot)
         or explain_containers(pod, snapshot)
         or _explain_start(pod, snapshot)
         or _explain_readiness_gates(pod)
@@ -83,10 +80,24 @@ def _explain_start(pod: Object, snapshot: Snapshot) -> Explanation | None:
     if any("waiting" not in (status.get("state") or {}) for status in statuses):
         return None
     name, node = objects.name(pod), spec_of(pod)["nodeName"]
-    problem = find_warning(pod, (event for event in snapshot.events(pod) if event.get("type") == "Warning")) or {}
-    if problem.get("reason") not in (*VOLUME_PROBLEMS, *SANDBOX_PROBLEMS):
+    problem = find_warning(pod, _list_warnings(pod, snapshot)) or {}
+    if not is_obstacle(problem):
         details = (as_sentence(describe_reason(problem)),) if problem else ()
         return Explanation(f"Pod {name} starts on the node {node}.", "Wait for some seconds.", details)
+    return _explain_obstacle(pod, problem)
+
+
+def _explain_restart(pod: Object, snapshot: Snapshot) -> Explanation | None:
+    obstacle = find_obstacle(pod, _list_warnings(pod, snapshot))
+    return _explain_obstacle(pod, obstacle) if obstacle else None
+
+
+def _list_warnings(pod: Object, snapshot: Snapshot) -> list[Object]:
+    return [event for event in snapshot.events(pod) if event.get("type") == "Warning"]
+
+
+def _explain_obstacle(pod: Object, problem: Object) -> Explanation:
+    name, node = objects.name(pod), spec_of(pod)["nodeName"]
     message, what = as_sentence(problem.get("message") or ""), "a volume of the pod is not available"
     if problem["reason"] in SANDBOX_PROBLEMS:
         cause = f"Pod {name} cannot start: the node {node} cannot create its network or sandbox."

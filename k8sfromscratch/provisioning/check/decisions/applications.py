@@ -12,9 +12,7 @@ from k8sfromscratch.api.conditions import condition_of, conditions_of, is_condit
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, key_of, labels_of, spec_of, status_of
 from k8sfromscratch.api.pods.problems import (
     describe_problem,
-    describe_reason,
     find_cause,
-    find_warning,
     get_event_time,
     select_events,
     shorten,
@@ -151,8 +149,6 @@ def _list_waiting(found: ApplicationObjects, now_s: float) -> Iterator[Finding]:
         metadata = pod["metadata"]
         node = spec_of(pod).get("nodeName", "")
         reason = find_cause(pod, found.warnings) if node else describe_problem(pod, found.warnings)
-        if pod in found.blocked_pods:  # its containers show only how they have ended
-            reason = describe_reason(find_warning(pod, found.warnings) or {})
         owner = metadata["namespace"], metadata.get("generateName") or metadata["name"]
         is_waiting = not is_deleting(pod) and not spec_of(pod).get("schedulingGates")
         if reason and is_waiting and owner not in owners and measure_age_s(pod, "creationTimestamp") > PENDING_S:

@@ -126,7 +126,9 @@ def test_a_pending_pod_of_a_user_is_a_warning_with_the_error_of_the_registry() -
 def test_a_pod_that_cannot_start_again_is_a_warning(state: dict[str, Any], reasons: list[str], count: int) -> None:
     subject = {"uid": "1", "namespace": "kube-system", "name": "coredns-1"}
     events = [{"involvedObject": subject, "reason": reason, "message": "of another node"} for reason in reasons]
-    lists = {"/events?": events, "coredns-1%2Cstatus.phase%3DRunning": [build_pod(state=state)]}
+    pod = build_pod(state=state)
+    pod["status"]["phase"] = "Running"
+    lists = {"/events?": events, "coredns-1%2Cstatus.phase%3DRunning": [pod]}
     reader = SimpleNamespace(list_items=lambda path: next((lists[part] for part in lists if part in path), []))
     findings = judge_workloads(ApplicationObjects(**application_objects.read(reader, [])), CREATED.timestamp() + 100)
     assert ["FailedMount: of another node" in finding.cause for finding in findings] == [True] * count

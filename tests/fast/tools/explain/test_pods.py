@@ -58,3 +58,21 @@ def test_a_pod_that_does_not_start_shows_the_warning_that_the_check_names(reason
     answer = explain_pod(pod, Snapshot(datetime(2026, 1, 1, tzinfo=UTC), {NODES: [node], PODS: [pod], EVENTS: [event]}))
     assert describe_problem(pod, [event]) == f"{reason}: no 7"
     assert answer.details[0].lower().endswith("no 7.")
+
+
+def test_a_pod_that_cannot_mount_its_volume_after_a_reboot_shows_that_and_not_its_exit_code() -> None:
+    metadata = {"name": "web", "namespace": "default", "uid": "1"}
+    ended = {"name": "app", "state": {"terminated": {"exitCode": 255, "reason": "Unknown"}}}
+    pod: dict[str, Any] = {"metadata": metadata, "spec": {"nodeName": "node-1", "containers": [{"name": "app"}]}}
+    pod["status"] = {"phase": "Running", "containerStatuses": [ended]}
+    event = {
+        "metadata": metadata,
+        "involvedObject": metadata,
+        "type": "Warning",
+        "reason": "FailedMount",
+        "message": "no",
+    }
+    node = {**NODE, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+    answer = explain_pod(pod, Snapshot(datetime(2026, 1, 1, tzinfo=UTC), {NODES: [node], PODS: [pod], EVENTS: [event]}))
+    assert describe_problem(pod, [event]) == "FailedMount: no"
+    assert answer.cause == "Pod web cannot start: a volume of the pod is not available."
