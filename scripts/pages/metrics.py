@@ -40,6 +40,7 @@ def find_metrics(source: str) -> Iterator[Metric]:
                 target=ast.Name(id="counters" | "gauges" as kind), value=ast.Dict(keys=keys, values=values)
             ):
                 for key, value in zip(keys, values, strict=True):
+                    assert isinstance(value, ast.Tuple)
                     yield _metric(ast.literal_eval(key), kind.removesuffix("s"), ast.literal_eval(value.elts[0]))
             case ast.Constant(value=str(text)):
                 for name, kind in re.findall(r"^# TYPE (\w+) (\w+)$", text, re.MULTILINE):

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticUndefined
 
@@ -16,7 +17,7 @@ from k8sfromscratch.provisioning.providers.pools import ExtraDisk, MachineNetwor
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from scripts.pages.markdown import format_code, format_table
 
-SECTIONS = {
+SECTIONS: dict[str, type[BaseModel]] = {
     "`addons`": Addons,
     "`alerts`": Alerts,
     "`alerts.mail`": Mail,
