@@ -78,13 +78,13 @@ def _describe_store(machine: Machine, setting: Backups) -> tuple[dict[str, Any],
     """Returns the `StoreFlags` and their files. A worker learns nothing about a bucket."""
     if not machine.is_master:
         return {"destination": storage.DIRECTORY}, []
-    credentials, authority = setting.s3.credentials_file, setting.s3.ca_file
+    access = setting.s3
     texts = {
-        "s3_credentials": credentials and open_credentials(credentials),
-        "s3_ca": authority and read_user_text(authority),
+        "s3_credentials": access.credentials_file and open_credentials(access.credentials_file),
+        "s3_ca": access.ca_file and read_user_text(access.ca_file),
     }
     inputs = {f"{name}_file": File(f"{DIRECTORY}/{name}", text) for name, text in texts.items() if text}
-    flags = {"destination": setting.place, "s3_endpoint": setting.s3.endpoint, "s3_region": setting.s3.region}
+    flags = {"destination": setting.place, "s3_endpoint": access.endpoint, "s3_region": access.region}
     return flags | {flag: file.path for flag, file in inputs.items()}, [*inputs.values()]
 
 

@@ -87,7 +87,8 @@ def read_plain(file: Path, keys: tuple[str, ...] = ()) -> bytes:
 
 def read_text(path: Path | str, keys: tuple[str, ...] = ()) -> str:
     """Like `read_user_text`, for a file that may be encrypted. Raises InputUnavailable, OSError and ValueError."""
-    file, text = Path(path), read_user_text(path)
+    file = Path(path)
+    text = read_user_text(file)
     return decode_user_text(decrypt(text, file, keys), file) if find_format(text, file.name) else text
 
 

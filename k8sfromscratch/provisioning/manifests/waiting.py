@@ -85,7 +85,7 @@ def _describe_wait(api: Api, problems: Mapping[Reference, str]) -> str:
     """Names the first object, with the last of its causes, which is the most specific one."""
     reference, cause = next(iter(problems.items()))
     with suppress(ApiFailure, OSError):
-        *_, cause = (cause, *_read_causes(api, reference))
+        cause = [cause, *_read_causes(api, reference)][-1]
     others = f" and {len(problems) - 1} more" if len(problems) > 1 else ""
     return f"Waiting for {reference}{others}: {cause}"
 

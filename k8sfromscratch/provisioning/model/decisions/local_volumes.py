@@ -151,10 +151,12 @@ def list_stranded(pods: Sequence[Object], node: str) -> list[Object]:
     """
 
     def may_be_deleted(pod: Object) -> bool:
-        lasting = (each for each in spec_of(pod).get("tolerations", ()) if each.get("tolerationSeconds") is None)
         if not (owner := controller_of(pod)):
             return False
-        return owner.get("kind") == "StatefulSet" or not any(tolerates(each, UNREACHABLE) for each in lasting)
+        return owner.get("kind") == "StatefulSet" or not any(
+            toleration.get("tolerationSeconds") is None and tolerates(toleration, UNREACHABLE)
+            for toleration in spec_of(pod).get("tolerations", ())
+        )
 
     return [pod for pod in pods if spec_of(pod).get("nodeName") == node and may_be_deleted(pod)]
 
