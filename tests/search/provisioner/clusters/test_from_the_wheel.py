@@ -110,7 +110,7 @@ def test_a_user_with_only_docker_has_a_cluster(
     )
     assert count == 1
     text = text.replace("localhost/kfs-busybox:1", "busybox")
-    text = text.replace("192.0.2.21", "127.0.0.1").replace("worker-2   Ready…\n", "").replace(".yaml:13:", ".yaml:10:")
+    text = text.replace("192.0.2.21", "127.0.0.1").replace("worker-2   Ready…\n", "").replace(".yaml:17:", ".yaml:11:")
     host = DockerHost(CACHE_DIR / "docker-host", NETWORK.network_address.packed[1])
     try:
         host.start()
