@@ -1,6 +1,7 @@
 """Describes the flags of the components from their `Flags` classes."""
 
 import importlib
+import inspect
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -31,7 +32,7 @@ def find_flags() -> Iterator[tuple[str, type[Flags]]]:
 def build_flags() -> str:
     text = ""
     for program, flags in find_flags():
-        documentation = (flags.__doc__ or "").strip() if "__doc__" in vars(flags) else ""
+        documentation = inspect.cleandoc(flags.__doc__ or "") if "__doc__" in vars(flags) else ""
         rows = (
             [format_code(flag), format_code(default) if default is not None else "required", escape(meaning)]
             for flag, meaning, default in flags.describe()
