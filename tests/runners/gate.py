@@ -38,7 +38,10 @@ KEPT_NAMES = ("KFS_DEBIAN_MIRROR",)
 
 
 def plan(clone: Path) -> tuple[Group, ...]:
-    """Returns the groups. Vagrant's machines are emulated on every host, so that each host runs the same tests."""
+    """Returns the groups. Vagrant's machines are emulated on every host, so that each host runs the same tests.
+
+    They depend most on the host's speed, so they run early, when a failure has cost little time.
+    """
     applications = run_pytest("their tasks", 20, "tests/release/applications")
     three_masters = build_lab_variables("nspawn", "kfsap", "10.70.0.0/24", clone) | {"LAB_MASTERS": "3"}
     upgrade = run_pytest("from earlier releases", 20, "tests/release/upgrade")
@@ -51,6 +54,7 @@ def plan(clone: Path) -> tuple[Group, ...]:
     return (
         Group("ci", (Step(".ci/run", (".ci/run",), 25), LAB_DOWN)),
         Group("tools", (Step("make long-test-tools", ("make", "long-test-tools"), 1),)),
+        build_vagrant_group("qemu", clone, CI_LAB_TESTS),
         Group("console", (console,)),
         Group("examples", (examples,)),
         Group("shop", (shop,), {"LAB_NAME": "kfsh", "LAB_MACHINE_CIDR": "10.94.0.0/24"}),
@@ -58,7 +62,6 @@ def plan(clone: Path) -> tuple[Group, ...]:
         Group("upgrade", (upgrade,)),
         Group("restores", (losses,)),
         Group("applications", run_in_lab(applications), three_masters),
-        build_vagrant_group("qemu", clone, CI_LAB_TESTS),
     )
 
 
