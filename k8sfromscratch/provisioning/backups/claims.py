@@ -33,7 +33,6 @@ from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     build_moved,
     list_local_volumes,
     list_own_volumes,
-    list_stranded,
     list_users,
     name_claim,
 )
@@ -207,8 +206,7 @@ class ClaimRefills:
         volumes = [refill.present for refill in refills if refill.present]
         node = volumes[0].node
         source = self._cluster.responding.get(node)
-        pods = list_users(volumes, live["pods"])
-        users = [key_of(pod) for pod in pods]
+        users = [key_of(pod) for pod in list_users(volumes, live["pods"])]
         if source is None:
             self.lost_nodes.add(node)
         elif users:
@@ -220,8 +218,6 @@ class ClaimRefills:
                 self._switch(refill, node)
         finally:
             uncordon_all(self.api, [node] if source and users else [])
-        for pod in list_stranded(pods, node) if source is None else ():
-            self.api.delete_pod(pod["metadata"]["namespace"], pod["metadata"]["name"])
 
     def _switch(self, refill: Refill, node: str) -> None:
         assert refill.live_volume is not None

@@ -28,6 +28,7 @@ from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     LocalVolume,
     build_moved,
     list_local_volumes,
+    list_stranded,
     list_users,
 )
 from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
@@ -143,12 +144,18 @@ class HandOver:
             if has_files:
                 self.target.remote.use_uploaded_volume(name, aside)
             _set_aside(others, name, aside)
+        self._delete_stranded_pods(list_local_volumes(volumes))
         if self.node in self.cluster.responding:
             self._start_kubelet()
             if self.node not in self.closed:
                 self.api.uncordon(self.node)
         for volume in volumes:
             self.api.end_volume_move(key_of(volume))
+
+    def _delete_stranded_pods(self, volumes: Sequence[LocalVolume]) -> None:
+        """A source that was down could not evict its pods."""
+        for pod in list_stranded(list_users(volumes, self.api.list_volume_objects()["pods"]), self.node):
+            self.api.delete_pod(pod["metadata"]["namespace"], pod["metadata"]["name"])
 
     def _start_kubelet(self) -> None:
         if not self._source.test_health([http_check("kubelet", f"http://127.0.0.1:{NODE_PAGES['kubelet']}")])[0]:

@@ -283,8 +283,7 @@ class FakeRemote(SharedCalls):
 
     @changing
     def delete_pod(self, namespace: str, name: str) -> None:
-        """The pod stays, because only that of a lost node is deleted."""
-        self._get_api(writes=True)
+        self._get_api(writes=True).stranded.pop(name, None)
 
     @changing
     def revoke_node(self, name: str, time_s: float) -> str:

@@ -254,7 +254,11 @@ class RepairCalls(MachineCalls):
 
     @changing
     def rebind_volume(self, volume: Object, node: str) -> None:
-        self._get_api(writes=True).volumes[volume["metadata"]["name"]] = node
+        store = self._get_api(writes=True)
+        name = volume["metadata"]["name"]
+        if (source := store.volumes.get(name)) in store.nodes and not self._world.is_ready(store, source):
+            store.stranded.setdefault(name, source)
+        store.volumes[name] = node
 
     @changing
     def end_volume_move(self, name: str) -> None:

@@ -80,6 +80,8 @@ class Store:
     """The version of the add-ons."""
     volumes: dict[str, str] = field(default_factory=dict)
     """The node of each local volume."""
+    stranded: dict[str, str] = field(default_factory=dict)
+    """The node of each volume's pod, if the volume has left that node while it was down."""
     moves: dict[str, Object] = field(default_factory=dict)
     record: Record = field(default_factory=dict)
     """Of the workloads that a command has disturbed."""
@@ -101,7 +103,7 @@ class Store:
                     "ownerReferences": [{"uid": name, "controller": True}],
                 },
                 "spec": {
-                    "nodeName": node,
+                    "nodeName": self.stranded.get(name, node),
                     "volumes": [{"persistentVolumeClaim": {"claimName": name}}],
                     "containers": [],
                 },

@@ -70,7 +70,19 @@ def test_the_volume_of_a_lost_machine_goes_to_another_node(site, restore):
         {"db": b"saved"},
     )
     assert "apply --prune" in site.notes
-    assert "master-1 delete_pod" in site.list_calls(), "the pod would keep its node if that returns"
+    assert not site.store.stranded, "the pod would keep its node if that returns"
+
+
+@pytest.mark.parametrize("call", ["master-1 set_volume_aside", "master-1 delete_pod"])
+def test_the_pod_follows_if_its_machine_returns_after_an_interrupted_restore(site, restore, call):
+    site["worker-1"].is_on = False
+    with pytest.raises(ProvisioningError):
+        restore(failing=(call,))
+    assert site.store.stranded == {"db": "worker-1"}
+    site["worker-1"].is_on = True
+    site.apply()
+    assert (site.store.volumes, site["worker-2"].volumes) == ({"db": "worker-2"}, {"db": b"saved"})
+    assert not site.store.stranded
 
 
 @pytest.mark.parametrize(
