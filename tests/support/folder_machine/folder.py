@@ -8,6 +8,7 @@ a power failure keeps only that.
 import builtins
 import errno
 import fcntl
+import gc
 import io
 import os
 import shutil
@@ -258,6 +259,16 @@ class Folder:
     def following_python(self) -> Iterator[None]:
         """Makes each change of a file by the calling thread a step. A sync is only recorded."""
         thread = threading.get_ident()
+        collecting = ExitStack()
+
+        def ignore_collection(phase: str, _details: dict[str, int]) -> None:
+            """The garbage of an earlier test removes its temporary files at any time."""
+            if threading.get_ident() != thread:
+                return
+            if phase == "start":
+                collecting.enter_context(self.ignoring_python())
+            else:
+                collecting.close()
 
         def replace(owner: Any, name: str, follow: Callable[..., Any]) -> Any:
             real = getattr(owner, name)
@@ -270,6 +281,8 @@ class Folder:
             return patch.object(owner, name, call)
 
         with ExitStack() as stack:
+            gc.callbacks.append(ignore_collection)
+            stack.callback(gc.callbacks.remove, ignore_collection)
             stack.callback(os.umask, os.umask(0o022))
             stack.enter_context(patch.object(tempfile, "tempdir", str(self.make_directory("/tmp"))))
             stack.enter_context(patch.object(sys, "dont_write_bytecode", True))  # for late imports
