@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 __all__ = ["KUBERNETES_VERSION", "Cluster", "Faults", "__version__", "simulate"]
 
-__version__ = "0.37.2"
+__version__ = "0.37.3"
 """The second number is the Kubernetes release, as for client-go: 0.37.x serves Kubernetes 1.37."""
 
 DATA_FORMAT = 1
