@@ -1,33 +1,38 @@
 # The source of appendix/tests.md: run `make pages` after a change. After a release, copy the counts from the logs of
 # its gate. Links are relative to that page.
-release: 0.37.2
-commit: a5893585
+release: 0.37.3
+commit: 7cba7985
 machine: Debian 12 with two cores and without KVM
 gate:
 - tests: checks and fast tests
-  passed: 11019
+  passed: 12200
   failed: 0
   shows: Each rule of the API, the components and the provisioner works, and so does each step that protects data.
 - tests: real programs
-  passed: 1924
+  passed: 2003
   failed: 0
   shows: kubectl, Helm, the Python clients, etcdctl and containerd work with our components.
 - tests: a lab
-  passed: 104
+  passed: 109
   failed: 0
   shows: A new cluster runs pods, Services, Ingresses and volumes. Its backup, restore, upgrade and rollback work.
 - tests: the console and the examples
-  passed: 113
+  passed: 107
   failed: 0
   shows: The console works in a browser, and the tests of each example pass.
 - tests: the wheel
   passed: 4
   failed: 0
   shows: It contains all files, is the same in each build, and runs a Deployment in a new environment.
-- tests: an upgrade
-  passed: 1
+- tests: upgrades
+  passed: 3
   failed: 0
   shows: A cluster of the last release upgrades and rolls back. It loses no write, no pod and no request to a Service.
+    Clusters, backups and snapshots of each stored format open whole.
+- tests: restores
+  passed: 4
+  failed: 0
+  shows: A deleted namespace, and the database of a lost machine, return with all rows of their backup.
 - tests: '[applications](../applications.md)'
   passed: 19
   failed: 0
