@@ -485,6 +485,10 @@ def prepared(cluster: BlockingCluster, request: pytest.FixtureRequest) -> Blocki
         cluster.wait_for("serviceaccount/default", namespace=situation.name, timeout_s=120)
         for text in situation.objects:
             cluster.apply(list(yaml.safe_load_all(text)), namespace=situation.name)
+            if "kind: ResourceQuota" in text:  # As upstream, it limits nothing until its controller has counted.
+                cluster.wait_for(
+                    "resourcequota/team", lambda quota: "used" in quota["status"], namespace=situation.name
+                )
     cluster.advance(seconds=20)
     for situation in situations:
         if "Terminating" in situation.cause:
