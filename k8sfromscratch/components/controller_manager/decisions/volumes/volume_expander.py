@@ -4,6 +4,7 @@
 is only the new capacity of the PersistentVolume.
 """
 
+from dataclasses import replace
 from datetime import datetime
 
 from k8sfromscratch.api import volume_fields
@@ -27,11 +28,24 @@ def plan(claim: Object | None, volume: Object | None, now: datetime) -> Plan:
         message = "waiting for an external controller to expand this PVC"
         return Plan((Emit(claim, "Normal", "ExternalExpanding", message),))
     size = claim["spec"]["resources"]["requests"]["storage"]
-    begun = {**claim, "status": expansion.begin(claim, expansion.CONTROLLER_RESIZES, format_time(now), size=size)}
+    time = format_time(now)
+    begin = _update_status(claim, expansion.begin(claim, expansion.CONTROLLER_RESIZES, time, size=size))
     is_simulated = volume["spec"].get("local", {}).get("path", "").startswith(SIMULATED_FOLDER)
-    status = expansion.finish(begun, size) if is_simulated else expansion.wait_for_node(begun, format_time(now))
-    report = Update(PERSISTENT_VOLUME_CLAIMS, {**claim, "status": status}, subresource="status")
+
+    def report(begun: Object) -> Update:
+        status = expansion.finish(begun, size) if is_simulated else expansion.wait_for_node(begun, time)
+        return _update_status(begun, status)
+
     if volume_fields.capacity_of(volume) >= volume_fields.requested_size(claim):
-        return Plan((report,))
+        return Plan((report(begin.object),))
     larger = {**volume, "spec": {**volume["spec"], "capacity": {"storage": size}}}
-    return Plan((Update(PERSISTENT_VOLUMES, larger, then=lambda stored: report),))
+
+    def extend(begun: Object) -> Update:
+        return Update(PERSISTENT_VOLUMES, larger, then=lambda _: report(begun))
+
+    # The claim comes first: clients take a larger volume whose claim shows no progress for a complete expansion.
+    return Plan((replace(begin, then=extend),))
+
+
+def _update_status(claim: Object, status: Object) -> Update:
+    return Update(PERSISTENT_VOLUME_CLAIMS, {**claim, "status": status}, subresource="status")
