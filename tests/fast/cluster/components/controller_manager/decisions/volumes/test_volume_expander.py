@@ -47,4 +47,4 @@ def test_the_claim_shows_the_expansion_after_each_write():
 
 def test_an_interrupted_expansion_continues():
     *interrupted, complete = list_states(CLAIM, build_volume("/var/lib/v"))
-    assert [list_states(*state)[-1] for state in interrupted] == [complete] * len(interrupted)
+    assert [list_states(*state)[-1] for state in interrupted] == [complete, complete]
