@@ -8,7 +8,7 @@ from k8sfromscratch.components.backup.agents import Agent, Status, survey
 from k8sfromscratch.components.backup.config import BackupFlags
 from k8sfromscratch.components.backup.errors import BackupError
 from k8sfromscratch.components.backup.restic import Login, Restic
-from k8sfromscratch.components.backup.stores import S3
+from k8sfromscratch.components.backup.stores import S3, open_store, require_access
 from k8sfromscratch.core.lifecycle import volume_copies
 from k8sfromscratch.core.lifecycle.keys import Files
 
@@ -31,9 +31,16 @@ class Destinations:
         for name, address in {**masters, **workers}.items():
             key = volume_copies.derive_agent_key(keys[volume_copies.AGENTS_SECRET], name, address)
             agents[name] = Agent(name, address, flags.agent_port, flags.ca_file, key)
+        secret = keys[volume_copies.SECRET]
         holders = [*masters, *(workers if flags.use_workers else ())]
-        names = [flags.node_name] if flags.destination.startswith(S3) else holders
-        return cls(flags, keys[volume_copies.SECRET], agents, *survey(agents[name] for name in names))
+        if flags.destination.startswith(S3):
+            holders = [flags.node_name]
+            try:
+                require_access(open_store(flags), flags.node_name)
+            except (BackupError, OSError) as error:
+                problem = f"the bucket must allow put, get with byte ranges, and delete: {error}"
+                return cls(flags, secret, agents, {}, {flags.node_name: problem})
+        return cls(flags, secret, agents, *survey(agents[name] for name in holders))
 
     @property
     def is_bucket(self) -> bool:

@@ -78,6 +78,21 @@ def open_store(flags: StoreFlags) -> Store:
     )
 
 
+def require_access(store: Store, master: str) -> None:
+    """Writes, reads and deletes a small file, as the copy of a volume would. Raises BackupError, OSError.
+
+    restic takes each error of a store for temporary: it would retry for many minutes, and then not name the cause.
+    """
+    name, content = f".access-test-{master}", os.urandom(16)
+    store.write(name, [content], len(content))
+    try:
+        for start, end in ((0, len(content)), (4, 8)):
+            if store.read(name, start, end) != content[start:end]:
+                raise BackupError(f"the bytes {start} to {end} of {name} are not those that were written")
+    finally:
+        store.delete(name)
+
+
 class Directory:
     def __init__(self, path: Path) -> None:
         self._path = path
