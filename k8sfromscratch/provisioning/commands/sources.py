@@ -39,7 +39,8 @@ def read(path: Path | None) -> ClusterFile:
         names = list_all_names()
         others = f", or choose a cluster with --name: {', '.join(names)}" if names else ""
         raise SpecError(
-            f"there is no {FILE_NAME} here: write one with `kfs cluster init`, name one with -f{others}",
+            f"there is no {FILE_NAME} here: write one with `kfs cluster init`, "
+            f"name one with -f directly after the subcommand{others}",
             code=Code.FILE_MISSING,
         )
     return loader.load_file(path or find_default_file(), os.environ)

@@ -56,8 +56,12 @@ def test_settings_of_the_lab(reader_without_lab: Reader, word: str) -> None:
 
 
 def test_machines_without_a_cluster(reader_without_lab: Reader) -> None:
-    for word in ("make tools", "--power-off"):
-        assert "10.72.1.101" in run_block(reader_without_lab, "lab.md", word)
+    reader_without_lab.run('make tools; cd "$(mktemp --directory)"')
+    try:
+        for word in ("name: trial", "--power-off"):
+            assert "10.91.0.101" in run_block(reader_without_lab, "lab.md", word)
+    finally:
+        reader_without_lab.run(f"kfs cluster destroy -f trial.yaml --yes; cd {reader_without_lab.checkout}")
 
 
 def test_snapshots_of_the_lab(reader: Reader) -> None:
