@@ -2,6 +2,8 @@
 
 import sys
 from collections.abc import Sequence
+from io import TextIOWrapper
+from typing import cast
 
 from k8sfromscratch.component_base.clock import SystemClock
 from k8sfromscratch.component_base.flags import FlagError
@@ -17,6 +19,8 @@ def main(argv: Sequence[str]) -> int:
     # Imported after the flags are parsed, so that `--help` is fast.
     from k8sfromscratch.components.backup.app import ERRORS, back_up
 
+    # The journal must show the progress at once, and an error last: `kfs cluster check` quotes its last line.
+    cast("TextIOWrapper", sys.stdout).reconfigure(line_buffering=True)
     try:
         back_up(flags, SystemClock().now)
     except ERRORS as error:

@@ -4,6 +4,8 @@ import errno
 import os
 import random
 import resource
+import subprocess
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor
@@ -101,3 +103,23 @@ def test_a_backup_is_deleted_without_the_call_for_many_objects(service: tuple[st
     credentials = {"access_key_id": "a", "secret_access_key": "s"}
     Bucket("s3://backups/shop", endpoint=url, region="r", credentials=credentials).delete("old")
     assert requests == ["DELETE /backups/shop/old"]
+
+
+FAILS_AFTER_STORING = """
+import sys
+from k8sfromscratch.components.backup import __main__, app
+
+def back_up(*_):
+    print("stored")
+    raise OSError("a volume has failed")
+
+app.back_up = back_up
+__main__.main(sys.argv[1:])
+"""
+
+
+def test_the_error_is_the_last_line_of_the_log(monkeypatch):
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
+    flags = [f"--{name}=a" for name in ("destination", "node-name", "recipients", "description-file", "keys-file")]
+    log = subprocess.check_output([sys.executable, "-c", FAILS_AFTER_STORING, *flags], stderr=subprocess.STDOUT)
+    assert log.decode().splitlines() == ["stored", "backup: a volume has failed"]
